@@ -15,6 +15,7 @@ from halo_forge.errors import HOW_TO_RESUME, PhaseFailed, pluralise, stop_if_can
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.runs.counts import Counts
+from halo_forge.runs.failing_references import with_failing_references
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.from_file import FileWork, FromFile
 from halo_forge.runs.generation import Quotas
@@ -136,7 +137,8 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
         earlier_times=earlier_times(store.identity) if is_whole else (),
         load_s=load_time(store.identity) if is_whole else None,
     )
-    return add_tries(_with_options(result, spec), problems, store, spec.prices)
+    result = add_tries(_with_options(result, spec), problems, store, spec.prices)
+    return with_failing_references(result, work.judging, spec, session.listener)
 
 
 def _hand_over(result: Result, spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -> Result:

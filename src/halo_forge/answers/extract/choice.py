@@ -106,7 +106,7 @@ def choose(blocks: list[Block], expected: ExpectedProgram, worst: Fit, own_heade
 
     best_rank = min(codes[i].rank for i in candidate_indices)
     last_first = [i for i in reversed(candidate_indices) if codes[i].rank == best_rank]
-    name = entry_point.rpartition(".")[2] if entry_point else None
+    name = entry_point.rpartition(".")[2] if entry_point else None if expected.tests else language.info.main
     for chosen in last_first[:_MAX_CANDIDATES]:  # take the last complete block, or else the last block
         if not _is_incomplete(codes[chosen], name or codes[chosen].last_defined(tested_names), codes[:chosen]):
             break
@@ -159,6 +159,7 @@ def _conditions_for_function(entry_point: str) -> Iterator[_Condition]:
     yield lambda code: code.defined.issuperset(path)
     yield lambda code: path[-1] in code.defined
     yield lambda code: code.language is Language.PYTHON and _BARE_FUNCTION_BODY.search(code.masked) is not None
+    yield lambda code: code.language is not Language.PYTHON and code.leaves_function
     yield lambda code: bool(code.defined) and path[-1] not in code.undefined  # the function has a different name
 
 
@@ -188,8 +189,15 @@ def _conditions_for_program(codes: list[Code], has_input: bool) -> Iterator[_Con
     if has_input:
         yield lambda code: code.is_program and code in solutions and code not in dependents
         yield lambda code: code.is_program and code in solutions
+    if any(code.is_program and code.writes for code in codes):
+        dependents.update(filter(_is_outline, codes))
     yield lambda code: code.is_program and code not in dependents
     yield lambda code: code.is_program
+
+
+def _is_outline(code: Code) -> bool:
+    """Whether a block only shows the frame of a program: it prints nothing, and defines little but ``main``."""
+    return not code.writes and {name.lower() for name in code.defined} <= {"main", "program", "solution"}
 
 
 def is_finished_code(code: Code, name: str | None, earlier: Iterable[Code] = ()) -> bool:
@@ -214,7 +222,7 @@ def _is_incomplete(code: Code, name: str | None, earlier: Iterable[Code]) -> boo
         is_cut = not code.closed or code.lines[-1][0].isspace()  # it ends with an indented line, inside the braces
     else:  # without braces, an unclosed fence is the only sign
         is_cut = not code.closed and code.language.info.syntax is not Syntax.BRACES
-    has_no_body = not code.is_script and "{" not in code.masked  # such as a prototype alone
+    has_no_body = not code.is_script and "}" not in code.masked  # such as a prototype alone
     if is_cut or _OMISSION.search(code.text) or has_no_body:
         return True
     if name and re.search(_EMPTY_FUNCTION.format(re.escape(name)), code.masked):

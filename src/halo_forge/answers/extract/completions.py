@@ -93,7 +93,7 @@ def _function_end(problem: Problem, completion: str) -> int | None:
 
 def _needed_statements(problem: Problem, body: str, rest: str) -> str:
     """The statements of `rest` that the prompt's function or the tests need, in their order."""
-    statements = _statements(rest)
+    statements = top_level_statements(rest)
     providers: dict[str, list[int]] = defaultdict(list)
     variables = {name for statement in statements for name in statement.variables}
     for position, statement in enumerate(statements):
@@ -112,7 +112,7 @@ def _needed_statements(problem: Problem, body: str, rest: str) -> str:
     return "".join(statements[position].text for position in sorted(kept))
 
 
-def _statements(code: str) -> list[Code]:
+def top_level_statements(code: str) -> list[Code]:
     """The first top-level statements of Python code, each with all its clauses."""
     texts: list[str] = []
     for part in Code(code, Language.PYTHON).parts()[:_MAX_STATEMENTS]:
@@ -163,7 +163,7 @@ def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
     """
     if sample.form is not SampleForm.COMPLETION or len(sample.text) > _MAX_CHARACTERS:
         return sample
-    if is_chat_answer(sample.text):
+    if is_chat_answer(sample.text) or _is_program_after_space(problem, sample.text):
         return replace(sample, form=SampleForm.SOLUTION)
     name = _unclosed_function_name(problem)
     if name is None or name not in sample.text:
@@ -171,8 +171,43 @@ def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
     masked = without_literals(sample.text, problem.language)
     if not _redefines_function(masked, name):
         return sample
-    missing_braces = masked.count("{") - masked.count("}") if str(problem.tests).lstrip().startswith("}") else 0
+    missing_braces = _depth(masked) if str(problem.tests).lstrip().startswith("}") else 0
     return replace(sample, text=sample.text + "\n}" * missing_braces, form=SampleForm.SOLUTION)
+
+
+def _is_program_after_space(problem: Problem, text: str) -> bool:
+    """Whether a text is a whole Python function, after the one space that some servers put first."""
+    has_space = text.startswith((" def ", " import ", " from "))
+    return has_space and problem.language is Language.PYTHON and f"def {problem.entry_point}(" in text
+
+
+def as_function_body(problem: Problem, code: str) -> str | None:
+    """An answer's code as the rest of the prompt's function, in a language with braces; ``None`` if it is whole."""
+    name = _unclosed_function_name(problem)
+    if name is None or len(code) > _MAX_CHARACTERS:
+        return None
+
+    # A method without its class continues the prompt too, once its first line is removed.
+    before, _, signature = problem.prompt.rstrip().rpartition("\n")
+    if _depth(without_literals(before, problem.language)) > 0 and code.lstrip().startswith(signature.strip()):
+        return code.lstrip().removeprefix(signature.strip())
+
+    if code.lstrip().startswith("{\n"):  # it repeats the prompt's brace
+        return code.lstrip()[1:]
+
+    block = Code(code, problem.language)
+    if _redefines_function(block.masked, name):
+        return None
+    only_uses_name = (
+        code.startswith((" ", "\t")) and not block.defined and not re.search(rf"{re.escape(name)} *=", code)
+    )
+    if not only_uses_name and not block.leaves_function:
+        return None
+    return f"{code}\n}}" if _depth(block.masked) == 0 else code
+
+
+def _depth(masked: str) -> int:
+    return masked.count("{") - masked.count("}")
 
 
 def _unclosed_function_name(problem: Problem) -> str | None:
@@ -194,4 +229,4 @@ def _redefines_function(masked: str, name: str) -> bool:
     before = masked[: definition.start()]
     is_indented = definition[0][0] in " \t"
     may_be_indented = re.search(r"\bclass\b", before) is not None or not before.strip()  # a method, or the first line
-    return (not is_indented or may_be_indented) and before.count("{") >= before.count("}")
+    return (not is_indented or may_be_indented) and _depth(before) >= 0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import json
 import re
 from collections import Counter
@@ -10,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
+from halo_forge._util import python_syntax
 from halo_forge._util.scripts import source_file
 from halo_forge.answers.extract.code import Code
 from halo_forge.data.strengthen.calls import NO_CALLS, Unsuitable, allowed_error
@@ -115,7 +115,7 @@ def _arguments(tests: str, position: int) -> tuple[Arguments, list[str]]:
         kind, position = str(token.lastgroup), token.end()
         text = token[kind]
         if depth == 0 and text == ")":
-            values = ast.literal_eval(python + "]")
+            values = python_syntax.literal_eval(python + "]")
             return tuple(_with_type(name, value) for name, value in zip(types, values, strict=True)), types
         if depth == 0 and text == ",":
             types.append("")

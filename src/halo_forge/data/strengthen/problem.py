@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -10,6 +9,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
+from halo_forge._util import python_syntax
 from halo_forge._util.truncate import CUT
 from halo_forge.answers.extract import extract_program
 from halo_forge.data.strengthen.calls import Calls, Unsuitable, allowed_error, is_exact
@@ -90,7 +90,7 @@ class Strengthener:
         *whole_lines, _ = (verdict.stdout or "").removesuffix(CUT).split("\n")
         for number, line in enumerate(whole_lines[: len(inputs)]):
             with suppress(ValueError, SyntaxError, TypeError):
-                if is_exact(value := ast.literal_eval(line)) or isinstance(value, float):
+                if is_exact(value := python_syntax.literal_eval(line)) or isinstance(value, float):
                     values[number] = value
         return values
 
