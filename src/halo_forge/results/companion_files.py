@@ -185,7 +185,8 @@ def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ..
     verdicts = ((number, one.sample.key, one.verdict.outcome) for number, one in tries)
     if mismatch := first_mismatch(with_stored_ids(result), files, verdicts):
         mismatch = replace(mismatch, file=quote_path(os.path.relpath(mismatch.file, files.result.parent)))
-        what = "The samples do not belong to this result" if mismatch.try_number == 1 else "Not all later tries"
+        lacks_tries = mismatch.try_number > 1 and mismatch.found < mismatch.counted
+        what = "Not all later tries" if lacks_tries else "The samples do not belong to this result"
         yield f"{what}: it {mismatch}."
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import hashlib
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from halo_forge.errors import pluralise
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import Result, TryCount
 from halo_forge.store import RunFiles
 from halo_forge.types import Outcome, SampleKey
 
@@ -43,33 +43,51 @@ class Mismatch:
         return f"counts {pluralise(self.counted, 'verdict')} in {self.file}, which has {has}"
 
 
-def first_mismatch(result: Result, files: RunFiles, stored: Iterable[NumberedVerdict]) -> Mismatch | None:
-    """Compare a result with the `stored` verdicts in its scope, which come in the order of their files.
+@dataclass(slots=True)
+class _Stored:
+    """The stored verdicts of one try. `judged` and `passed` are by problem."""
 
-    A result up to version 1.2 has no digests, so only the counts of its problems are compared.
-    """
-    problems = result.problems or {}
-    counted = {(1, name): (count.n, count.c) for name, count in problems.items()}
-    counted |= {(number, name): (t.n, t.c) for name, count in problems.items() for number, t in count.tries.items()}
-    is_resumed = files.pending.exists()  # then newer verdicts may follow those that the result counts
+    digest: VerdictDigest = field(default_factory=VerdictDigest)
+    outcomes: Counter[str] = field(default_factory=Counter)
+    judged: Counter[str] = field(default_factory=Counter)
+    passed: Counter[str] = field(default_factory=Counter)
 
-    judged, passed = Counter[tuple[int, str]](), Counter[tuple[int, str]]()
-    digests = {number: VerdictDigest() for number in range(1, result.max_tries + 1)}
-    for number, key, outcome in stored:
-        place = number, key[0]
-        if place not in counted or outcome is Outcome.JUDGE_ERROR:
-            continue
-        if not (is_resumed and judged[place] == counted[place][0]):
-            judged[place] += 1
-            passed[place] += outcome is Outcome.ACCEPTED
-            digests[number].add(key, outcome)
+    def add(self, key: SampleKey, outcome: Outcome) -> None:
+        self.outcomes[outcome] += 1
+        if outcome is not Outcome.JUDGE_ERROR:
+            self.digest.add(key, outcome)
+            self.judged[key[0]] += 1
+            self.passed[key[0]] += outcome is Outcome.ACCEPTED
 
-    recorded = dict(enumerate(result.verdict_digests or (), 1))
-    for number, digest in digests.items():
-        places = [place for place in counted if place[0] == number]
-        has_same_counts = all(counted[place] == (judged[place], passed[place]) for place in places)
-        if not has_same_counts or recorded.get(number) not in (None, str(digest)):
+
+def first_mismatch(result: Result, files: RunFiles, verdicts: Iterable[NumberedVerdict]) -> Mismatch | None:
+    """Compare a result with the stored `verdicts` in its scope, which come in the order of their files."""
+    # A resumed run has removed its unscored samples, and newer verdicts may follow those that the result counts.
+    is_resumed, problems = files.pending.exists(), result.problems or {}
+    tries: dict[int, _Stored] = defaultdict(_Stored)
+    for number, key, outcome in verdicts:
+        if (count := problems.get(key[0])) is not None:
+            judged = count.n if number == 1 else count.tries.get(number, TryCount()).n
+            if not (is_resumed and tries[number].judged[key[0]] == judged):
+                tries[number].add(key, outcome)
+
+    for number, counted in result.all_tries.items() if problems else ():
+        stored = tries[number]
+        expected, found = counted.samples, stored.judged.total()
+        if number > 1 and not is_resumed:
+            expected, found = expected + counted.unscored, stored.outcomes.total()
+        if found < expected or not _is_counted(stored, result, number):
             file = (files if number == 1 else files.of_try(result.feedback, number)).samples
-            expected, found = sum(counted[place][0] for place in places), sum(judged[place] for place in places)
             return Mismatch(number, str(file), expected, found)
     return None
+
+
+def _is_counted(stored: _Stored, result: Result, number: int) -> bool:
+    if result.verdict_digests is not None:
+        return result.verdict_digests[number - 1 : number] == (str(stored.digest),)
+
+    # A result up to version 1.2 has only counts.
+    lacking = Counter(result.all_tries[number].outcomes) - stored.outcomes
+    counts = (result.problems or {}) if number == 1 else {}
+    has_same_counts = all((one.n, one.c) == (stored.judged[name], stored.passed[name]) for name, one in counts.items())
+    return has_same_counts and lacking.keys() <= {Outcome.JUDGE_ERROR}

@@ -71,7 +71,7 @@ def is_judged_alike(problem: Problem, stored: Hashes) -> bool:
     return stored["hashes"].get(problem.id) in (None, problem.hash)
 
 
-def is_asked_alike(problem: Problem, asked: str, stored: Hashes, had_tests: Container[object]) -> bool:
+def is_asked_alike(problem: Problem, asked: str | None, stored: Hashes, had_tests: Container[object]) -> bool:
     """Whether a run's samples of `problem`, if it has any, certainly answer the prompt whose digest is `asked`."""
     if (digest := stored.get(ASKED, {}).get(problem.id)) is not None:
         return digest == asked

@@ -55,7 +55,7 @@ from halo_forge.training.merged import was_dropped_since
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher, for_teacher, teacher_errors
-from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types import Feedback, JSONObject, PromptStyle
 from halo_forge.types.events import Counted, Event, Finished, Listener, Note, NoteKind, Waiting, waiting
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
@@ -400,9 +400,14 @@ def _has_current_ids(result: Path) -> bool:
 
 def _has_all_samples(run: RunFiles, result: JSONObject, record: JSONObject) -> bool:
     """Whether the samples that a phase had are still there. A file of them may have been deleted or damaged."""
-    if not has_its_verdicts(Result.model_validate(result | {"path": str(run.result)})):
+    if "verdict_digests" in result and not has_its_verdicts(Result.model_validate(result | {"path": str(run.result)})):
         return False
-    return _count_samples(run.samples) >= int(record.get("samples", 0))  # the result lacks the later rounds
+
+    # No digest covers the later rounds, or a phase of version 1.2 or earlier.
+    counts = {run.samples: record.get("samples") or result.get("samples", {}).get("total", 0)}
+    for number, later in result.get("later_tries", {}).items():
+        counts[run.of_try(Feedback.ERRORS, int(number)).samples] = later["samples"]
+    return all(_count_samples(file) >= count for file, count in counts.items())
 
 
 def _count_samples(file: Path) -> int:

@@ -49,11 +49,11 @@ def test_every_part_of_a_split_file_counts(tmp_path: Path) -> None:
 @pytest.mark.skipif(shutil.which(program.NAME) is None, reason="needs llama-server")
 def test_a_config_file_of_llama_cpp_leaves_a_trace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    versions = {program.build().version}
+    versions = {program.build().settings}
     (tmp_path / "llama.cpp").mkdir()
     for option in ("rope-scale = 2", "rope-scale = 4"):
         (tmp_path / "llama.cpp/config.ini").write_text(f"{option}\n")
-        versions.add(program.build().version)
+        versions.add(program.build().settings)
     assert len(versions) == 3
 
 

@@ -144,9 +144,9 @@ def test_other_samples_are_noticed_even_if_none_fits_or_the_tries_are_missing(
     assert "do not belong to this result" in evidence_of(copied).gaps[0]
 
 
-def test_a_single_problem_whose_samples_differ_is_named_in_the_singular(result: Result) -> None:
+def test_a_single_problem_whose_samples_differ_is_noticed(result: Result) -> None:
     other = result.model_copy(update={"problems": {"other": ProblemCount(n=1, c=1)}})
-    assert evidence_of(other).gaps[0].endswith("the counts of 1 of 1 problem differ.")
+    assert evidence_of(other).gaps[0].startswith("The samples do not belong to this result")
 
 
 def test_a_relative_path_is_blamed_after_a_change_of_directory(result: Result, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -238,7 +238,9 @@ def test_one_missing_file_of_tries_is_noticed(result: Result, tmp_path: Path, la
     reader = RunReader(path)
     reader.update()
     for evidence in (evidence_of(reader.result()), reader.evidence()):
-        assert evidence.gaps == ("Not all later tries: x.tries has 0 of the 1 that the result counts.",)
+        assert evidence.gaps == (
+            "Not all later tries: it counts 1 verdict in x.tries/errors-2.samples.jsonl, which has 0.",
+        )
     with pytest.raises(ResultFileError, match="copy all files"):
         reader.result().records(later_tries=True)
 
@@ -289,7 +291,8 @@ def test_samples_belong_to_a_result_that_has_shortened_their_ids(
 def test_a_file_of_tries_that_was_copied_in_part_is_noticed(result: Result, tmp_path: Path) -> None:
     with RunStore.open(tmp_path / "x.json", IDENTITY) as store, store.open_try(result.feedback, 2) as second:
         judge(second, sample(0, "p"), Outcome.ACCEPTED)
-    for counted, gaps in ((1, ()), (2, ("Not all later tries: x.tries has 1 of the 2 that the result counts.",))):
+    gap = "Not all later tries: it counts 2 verdicts in x.tries/errors-2.samples.jsonl, which has 1."
+    for counted, gaps in ((1, ()), (2, (gap,))):
         assert evidence_of(result.model_copy(update={"later_tries": {2: LaterTry(samples=counted)}})).gaps == gaps
 
 

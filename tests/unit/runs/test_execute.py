@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import ANY
 
 import pytest
 
@@ -122,7 +123,7 @@ def test_the_result_and_the_identity_record_the_settings() -> None:
         "format": FORMAT,
         "model": model,
         "sandbox": {"tier": settings["sandbox"]["tier"]},
-        "problems": {"name": "p", **problem_hashes(problems)},
+        "problems": {"name": "p", **problem_hashes(problems), "asked": ANY, "judged": ANY},
     }
 
 

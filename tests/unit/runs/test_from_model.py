@@ -71,7 +71,7 @@ def test_the_engine_is_sized_for_all_tries_loaded_once_and_closed(engine: FakeEn
     assert events.notes[:2] == ["engine scripted", "running on GPU, 4 of 4 layers offloaded"]
     assert result.path == "results/mine-p.json"
     assert result.run["model"] == {
-        **{name: value for name, value in asdict(engine.info).items() if name != "stages"},
+        **{name: value for name, value in asdict(engine.info).items() if name not in ("stages", "runs_as")},
         "name": "mine",
         "omitted_settings": ["seed"],
         "devices": [{"device": "GPU", "gpu_layers": 4, "layers": 4}],

@@ -178,6 +178,7 @@ def test_what_only_the_machines_of_the_shards_knew_is_merged_too(monkeypatch: py
 def test_a_shard_in_which_no_problem_fits_the_context_is_merged(monkeypatch: pytest.MonkeyPatch) -> None:
     engine = FakeEngine(capabilities=Capabilities(context=1000)).install(monkeypatch)
     change_problems(monkeypatch, a={"prompt_tokens": 5000}, b={"prompt_tokens": 500})
+    monkeypatch.setattr("halo_forge.runs.merge.load_problems", inputs.load_problems)
     assert plan(shard="1/2").runs[0].samples == 0
     assert [passes(part) for part in run_shards()] == [{}, {"b": (2, 0)}]
     result = merged()
@@ -281,7 +282,7 @@ def test_results_that_do_not_form_one_run_are_refused() -> None:
     mismatch = f"{two} does not belong to {one}: "
     assert refusal_after("parts/2.run.json", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
     assert refusal_after(two, "run", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
-    assert refusal_after(two, "outcomes", to={"time_limit": 2}).startswith(
+    assert refusal_after(two, "verdict_digests", to=["0"]).startswith(
         f"{two} counts 2 verdicts in parts/2.samples.jsonl, which has other verdicts; copy all files"
     )
     assert refusal_after(two, "run", "samples", to=3) == f"{mismatch}samples: 2 there, 3 now"

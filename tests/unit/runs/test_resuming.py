@@ -87,7 +87,7 @@ def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows
     assert resumed(problem_set(A), {"tools": {"gcc": "12"}})[0].identity["tools"] == RUN["tools"] | {"gcc": "12"}
 
     grown = resumed(problem_set(B), {"tools": {"gcc": "12"}})[0].identity
-    problems = {"name": "p", **problem_hashes(problem_set(A, B))}
+    problems = identity_of(problem_set(A, B))["problems"]
     assert grown == stored | {"problems": problems, "tools": RUN["tools"] | {"gcc": "12"}}
 
     store, notes = resumed(problem_set(B), {"tools": {"go": "1"}}, rejudge=True)
@@ -184,7 +184,7 @@ def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id
     why = "the tests have changed, or this version reads the problems differently"
     assert notes == [f"note: {why}, so the stored samples are judged again"]
     assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
-    assert store.identity["problems"] == {"name": "p", **problem_hashes(problem_set(A, B))}
+    assert store.identity["problems"] == identity_of(problem_set(A, B))["problems"]
     assert store.identity["format"] == 2  # b has not been compared yet
     assert resumed(problem_set(A, B), rejudge=True)[0].identity["format"] == FORMAT
 
@@ -202,6 +202,7 @@ def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, i
     current = replace(A, stop=("x",))
     former = former if former.tests is None else replace(former, stop=("x",))
     stored = identity_of(problem_set(former)) | {"format": 2}
+    del stored["problems"]["judged"]
     prompts = {"a": prompt_hash(current if is_recognised else former)}
     assert earlier_problems(FILES, stored, problem_set(current, source="p.csv"), spec()) == EarlierProblems(
         {"hashes": {"a": former.hash}, "prompts": prompts, "forms": {"a": "prose"}}, {}, are_corrected=is_recognised
@@ -318,7 +319,8 @@ def store_first_format(problems: ProblemSet) -> None:
 def test_a_run_of_the_first_format_gets_a_hash_for_each_problem_also_from_rows() -> None:
     store_first_format(problems := load_problems("p.jsonl"))
     store, _ = resumed(problems, prompts=read_lines("p.jsonl"))
-    assert (store.identity, list(store.judged_keys)) == (identity_of(problems), [("a", 0)])
+    assert store.identity == identity_of(problems) | {"problems": {"name": "p", **problem_hashes(problems)}}
+    assert list(store.judged_keys) == [("a", 0)]
 
 
 def test_a_run_of_the_first_format_does_not_read_a_pipe_twice() -> None:

@@ -231,7 +231,7 @@ def test_nothing_is_set_aside_without_room_for_its_identity(output: Path, option
         "resource.setrlimit(resource.RLIMIT_FSIZE, (10, 10))\n"
         f"RunStore.open(pathlib.Path(sys.argv[1]), {IDENTITY!r}, {option}=True)\n"
     )
-    assert "StoreError: cannot write" in run_python(code, output).communicate()[1]
+    assert "WriteFailed: cannot write" in run_python(code, output).communicate()[1]
     assert files_in(output.parent) == before
 
 

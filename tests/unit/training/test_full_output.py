@@ -130,7 +130,7 @@ def test_other_settings_are_refused_before_the_trial(
     run_raft(request(tmp_path / "out"))
     (tmp_path / "out/run.lock").unlink()  # the lock lasts as long as this process
     monkeypatch.setattr(execute, "preflight", lambda *_: slow.append("trial"))
-    with pytest.raises(UserError, match="max_tokens: 512 there, 9 now"):
+    with pytest.raises(UserError, match="max_tokens: absent there, 9 now"):
         run_raft(request(tmp_path / "out", max_tokens=9))
     assert "trial" not in slow
 

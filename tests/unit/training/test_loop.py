@@ -52,7 +52,7 @@ from halo_forge.training.select import TrainingSelection
 from halo_forge.training.summary import _compare, _teacher_record, strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
-from halo_forge.types.events import Finished, Listener, Note, ignore
+from halo_forge.types.events import Finished, Listener, Note, NoteKind, ignore
 from support.comparing import write_result
 from support.rafting import WRONG, candidate, problem
 from support.running import RESUME, UNJUDGEABLE, Events, write_answers, write_lines, write_problems
@@ -938,7 +938,7 @@ def test_a_teacher_with_tries_that_gave_no_sample_says_why_and_can_be_replaced(
     def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
         result = Result(total=0, pass_at_k={1: None}, missing=1)
         output.write_bytes(encode_document(result.model_dump(mode="json")))
-        listener(Note(f"{STOPPED_EARLY_NOTE}start over (--fresh)"))
+        listener(Note(f"{STOPPED_EARLY_NOTE}start over (--fresh)", kind=NoteKind.STOPPED_EARLY))
         return result
 
     monkeypatch.setattr(phases, "execute_in_child", execute)

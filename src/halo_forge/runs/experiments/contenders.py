@@ -27,7 +27,7 @@ from halo_forge.results.revisions import revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.earlier_versions import earlier_problems
-from halo_forge.runs.identity import stored_hashes
+from halo_forge.runs.identity import ASKED, stored_hashes
 from halo_forge.runs.inputs import ChosenProblems, id_file
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.outputs import safe_name, write_file
@@ -163,9 +163,11 @@ def _has_same_prompts(run: RunFiles, identity: JSONObject, spec: RunSpec, proble
     stored = older.hashes if older and older.hashes else stored_hashes(identity)
     had_tests = {line.get("id") for line in intact_lines(run.problems, decode_line) if line.get("tests")}
 
-    request = ModelRequest.of(spec, ChosenProblems(problems, problems, shard=None, shard_settings={}), ignore)
-    asked = request.prompt_digests(problems, identity)
-    return all(is_asked_alike(problem, asked[problem.id], stored, had_tests) for problem in problems.problems)
+    asked = {}
+    if ASKED in stored:
+        request = ModelRequest.of(spec, ChosenProblems(problems, problems, shard=None, shard_settings={}), ignore)
+        asked = request.prompt_digests(problems, identity)
+    return all(is_asked_alike(problem, asked.get(problem.id), stored, had_tests) for problem in problems.problems)
 
 
 def _name_in_run(result: Path, name: str) -> str:

@@ -35,7 +35,6 @@ from halo_forge.runs import inputs
 from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide import _max_samples, _prepare, check_size, decide, plan_decision
 from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.model_work import ModelWork
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.files import store_errors
 from halo_forge.store.steps import StepLog
@@ -68,6 +67,7 @@ from support.serving import serving
 from support.writer import Writer
 
 IDS = "abcdefgh"
+NOT_USED = "is of another server, has other weights or settings, or is damaged, and is not used"
 BAD, GOOD, SAME = "scripted:bad.jsonl", "scripted:good.jsonl", "scripted:same.jsonl"
 
 
@@ -369,7 +369,7 @@ def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
         "look 1 of 1, 8 problems, 1 sample each: bad",
         "note: the samples of results/bad-p.json are used",
         "look 1 of 1, 8 problems, 1 sample each: same",
-        "note: results/same-p.json has other weights or settings, or is damaged, and is not used",
+        f"note: results/same-p.json {NOT_USED}",
     ]
     assert read_json("results/bad-p.run.json")["limits"]["cpu_s"] == 1
 
@@ -386,7 +386,7 @@ def test_a_damaged_earlier_run_is_not_said_to_have_other_settings() -> None:
     run(model=BAD, samples=1, output=None)
     Path("results/bad-p.json").write_text('{"tot')
     _, events = decided(BAD, SAME, max_samples=1)
-    assert "note: results/bad-p.json has other weights or settings, or is damaged, and is not used" in events.notes
+    assert f"note: results/bad-p.json {NOT_USED}" in events.notes
 
 
 def test_a_reused_run_keeps_the_steps_of_its_unfinished_episodes() -> None:
@@ -470,7 +470,7 @@ def test_rejudging_does_not_reuse_the_samples_of_other_weights(monkeypatch: pyte
         run(model=server.url, samples=1, output=None)
         monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "new"})
         _, events = decided(f"{server.url}#tiny", SAME, max_samples=1, rejudge=True)
-    assert "note: results/tiny-p.json has other weights or settings, or is damaged, and is not used" in events.notes
+    assert f"note: results/tiny-p.json {NOT_USED}" in events.notes
 
 
 def test_the_earlier_run_of_a_model_with_an_unusual_name_is_found() -> None:
@@ -496,7 +496,7 @@ def test_a_run_of_the_first_format_is_not_reused_for_other_prompts(is_finished: 
     if not is_finished:
         Path("results/bad-p.json").unlink()
     _, events = decided(BAD, SAME, max_samples=1)
-    assert "note: results/bad-p.json has other weights or settings, or is damaged, and is not used" in events.notes
+    assert f"note: results/bad-p.json {NOT_USED}" in events.notes
 
 
 def test_a_run_of_an_earlier_format_is_reused_only_if_no_prompt_has_changed() -> None:
@@ -698,7 +698,7 @@ def test_a_copy_that_was_never_checked_is_not_left_behind(monkeypatch: pytest.Mo
 
     run(model=BAD, samples=1, output=None, seed=9)
     with monkeypatch.context() as patch:
-        patch.setattr(ModelWork, "of", stop)
+        patch.setattr("halo_forge.runs.execute.open_model", stop)
         with pytest.raises(KeyboardInterrupt):
             decided(BAD, SAME, max_samples=1)
     assert decided(BAD, SAME, max_samples=1)[0].baseline.total == 8
@@ -791,6 +791,9 @@ def test_too_few_groups_are_judged_at_the_level_of_the_last_look(monkeypatch: py
 
 def test_the_earlier_run_of_an_agent_program_is_found_under_its_default_name() -> None:
     run(model=BAD, samples=1, output=None, model_name="bad in opencode")  # the name that such a run gets
+    stored = read_json("results/bad-in-opencode-p.run.json")
+    del stored["problems"]["asked"]  # it shows that this was no agent
+    write_lines("results/bad-in-opencode-p.run.json", [stored])
     (found,) = earlier_runs("bad", spec(agent_program="opencode"), load_problems("p.jsonl"))
     assert found.result == Path("results/bad-in-opencode-p.json")
     assert earlier_runs("bad", spec(agent_program="opencode", model_name="bad"), load_problems("p.jsonl")) == []

@@ -29,12 +29,12 @@ def suite(text: str, file: str = "s.toml", encoding: str = "utf-8") -> Suite:
 def test_the_manuals_example() -> None:
     manual = (Path(__file__).parents[4] / "docs/reference/suites.md").read_text()
     specs = suite(manual.split("```toml\n")[1].split("```")[0]).specs()
-    found = {cell: (spec.samples, spec.max_tokens, spec.limit) for cell, spec in specs.items()}
+    found = {cell: (spec.samples, spec.temperature, spec.limit) for cell, spec in specs.items()}
     assert found == {
-        ("coder-Q4_K_M", "humaneval"): (5, 1024, None),
-        ("coder-Q4_K_M", "lcb"): (1, 2048, 100),
-        ("thinker", "humaneval"): (5, 16000, None),
-        ("thinker", "lcb"): (1, 16000, 100),
+        ("coder-Q4_K_M", "humaneval"): (5, None, None),
+        ("coder-Q4_K_M", "lcb"): (1, None, 100),
+        ("thinker", "humaneval"): (5, 0.6, None),
+        ("thinker", "lcb"): (1, 0.6, 100),
     }
     assert specs["thinker", "lcb"].output == "results/s/lcb/thinker.json"
 
