@@ -250,7 +250,7 @@ class SftOptions(TrainingOptions):
       halo-forge sft train --model org/model --data org/dataset -o models/sft
 
     The rows have 'prompt' and 'completion', 'messages' or 'text', or are Alpaca or ShareGPT
-    (docs/reference/training.md). models/sft then means the merged model.
+    (docs/reference/sft.md). models/sft then means the merged model.
     """
 
     COMMON = ("model", "data", "output", "prompt_style", "seed", "as_json", "hardware_metrics", "fresh")
