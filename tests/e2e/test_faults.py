@@ -69,7 +69,7 @@ def test_a_full_disk(ready: CommandLine, small_disk: Path) -> None:
     assert answer.status == 0, answer.err
     assert (small_disk / "x.samples.jsonl").read_bytes().startswith(kept)
     assert outcomes(ready, "small/x.samples.jsonl") == expected(30)
-    assert ready.json("small/x.json")["samples"] == {"total": 30, "compiled": 30, "passed": 20, "repeats": 0}
+    assert ready.json("small/x.json")["samples"] == {"total": 30, "compiled": 30, "passed": 20, "repeats": 0, "cut": 0}
 
 
 def test_a_full_disk_while_a_model_generates(ready: CommandLine, small_disk: Path) -> None:

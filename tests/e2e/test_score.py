@@ -27,7 +27,7 @@ def test_human_eval_completions_of_a_subset(halo: CommandLine) -> None:
     result = halo.json("r.json")
     jsonschema.validate(result, schema())
     assert (result["total"], result["passed"], result["solved"]) == (6, 6, 6)
-    assert result["samples"] == {"total": 10, "compiled": 10, "passed": 6, "repeats": 0}
+    assert result["samples"] == {"total": 10, "compiled": 10, "passed": 6, "repeats": 0, "cut": 0}
     assert result["pass_at_k"] == {"1": pytest.approx((4 * 0.5 + 2) / 6), "5": None, "10": None}
     assert result["timing"]["generation_time"] is None
     assert result["timing"]["verification_time"] > 0
@@ -94,7 +94,7 @@ def test_the_same_program_is_judged_once(halo: CommandLine) -> None:
     assert "judged once: 7 samples repeated a program" in halo("benchmark", "report", "r.json", "--verbose").out
     result = halo.json("r.json")
     jsonschema.validate(result, schema())
-    assert result["samples"] == {"total": 10, "compiled": 10, "passed": 8, "repeats": 7}
+    assert result["samples"] == {"total": 10, "compiled": 10, "passed": 8, "repeats": 7, "cut": 0}
     found = {(line["problem_id"], line["index"]): line for line in halo.lines("r.samples.jsonl")}
     assert len(found) == 10
     assert sum("same_as" in line for line in found.values()) == 7
