@@ -95,7 +95,7 @@ def search(path: Path, prompts: str | None, outcomes: list[str]) -> None:
     failed = [line for line in lines if line["outcome"] in outcomes and line["problem_id"] in problems]
 
     settings, found = read_record(result.run), 0
-    config = JudgeConfig(**settings | {"limits": Limits(**settings["limits"])})
+    config = JudgeConfig(limits=Limits(**settings.pop("limits")), **settings)
     with open_judge(config, threading.Event()) as opened:
         opened.verifier.prepare(frozenset(problem.language for problem in problems.values()))
         for line in failed:
