@@ -86,7 +86,7 @@ def load() -> ProblemSet:
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    if record.data.get("entry_point") is None and record.data.get("suffix") is None:
+    if "entry_point" not in record.data and record.data.get("suffix") is None:
         record = replace(record, data=record.data | _implied_keys(checked(HumanEvalXRecord, record, source)))
     fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     language = _language(fields)

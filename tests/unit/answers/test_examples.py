@@ -44,6 +44,7 @@ def test_the_answers_own_test_function_is_not_called() -> None:
         "@cache\n" + FUNCTION + "for n in range(5000):\n    f(n)\n",
         FUNCTION + "print([\nf(1),\nf(2)])\n",
         "print(n)\nreturn n\n",
+        FUNCTION + "globals().update(one=f(1))\n",
     ],
 )
 def test_a_statement_that_may_be_needed_stays(code: str) -> None:

@@ -24,7 +24,7 @@ _KEEPS_STATE = re.compile(r"\bglobal\b|\bcls\.|cache|memo|\bopen\(")
 _RUNS_SCRIPT = re.compile(
     r"solution\.py|runpy|importlib|__import__|subprocess|^[ \t]+(?:import|from) solution\b|sys\.stdout *=", re.M
 )
-_CALLED = re.compile(r"(?<![\w.])(\w++)\(")
+_CALLED = re.compile(r"^[ \t]*+(?:[\w, ]++= *)?(\w++)\(", re.M)  # "f(1)" or "x = f(1)", but not "register(f(1))"
 _OWNER = re.compile(r"(?<![\w.])(\w++)[.\[]")  # "table" in table[0] and in table.append
 
 
