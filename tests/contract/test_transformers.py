@@ -194,7 +194,7 @@ def test_chat_needs_a_template(small_directory: Path, tmp_path: Path) -> None:
     ("file", "content", "said"),
     [
         ("config.json", b"{", "cannot be loaded"),
-        ("config.json", b'{"model_type": "mamba2"}', "cannot"),
+        ("config.json", b'{"model_type": "t5"}', "cannot run"),
         ("config.json", b'{"model_type": "not-a-model"}', "cannot be loaded"),
         ("tokenizer.json", b"{}", "cannot be loaded"),
         ("model.safetensors", None, "no weights"),

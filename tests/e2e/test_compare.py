@@ -43,7 +43,7 @@ def test_which_one_and_is_it_real(pair: CommandLine) -> None:
     assert header == ["model", "pass@1", "difference", "p", "compile", "rate", "tokens", "time", "energy"]
     (row,) = [line.split() for line in lines if line.startswith("tuned  ")]
     assert row == ["tuned", "56.1%", "+12.2", "pts", "0.0022", "100.0%", "50k", "12", "min", "05", "s", "11.4", "Wh"]
-    assert "164 problems: tuned passes more often on 30, less often on 10, equally often on 124" in lines
+    assert any(line.startswith("solved by base, never by tuned: 10 (") for line in lines)
     assert any(line.startswith("solved by tuned, never by base: 30 (p0 1/1, p1 1/1") for line in lines)
     assert any(line.split()[:2] == ["math", "82"] for line in lines)
 
@@ -200,7 +200,7 @@ def test_force_says_so(pair: CommandLine) -> None:
     assert "time limit (CPU seconds): 5 in results/base.json, 1 in quick.json" in answer.complaint
     out = compare(pair, *words, "--force").out
     assert "FORCED: these results are not comparable (what they have in common: 150 problems)" in out
-    assert "150 problems: quick passes more often on 30" in out
+    assert "solved by quick, never by base: 30" in out
     forced = json.loads(compare(pair, *words, "--force", "--format", "json").out)["forced"]
     assert len(forced) == 2
 

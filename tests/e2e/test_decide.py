@@ -96,7 +96,7 @@ def test_a_baseline_that_exists_is_used_and_left_as_it_is(ready: CommandLine) ->
     assert answer.status == 0, answer.err
     assert ready.json("by-file/poor.json")["problems"].keys() == ready.json("by-file/good.json")["problems"].keys()
     assert ready("benchmark", "compare", "by-file/poor.json", "by-file/good.json", "--require", "better").status == 0
-    assert "give --max-tokens 512" in decide(ready, "results/poor-set.json", "good", "--max-tokens", "9").complaint
+    assert "leave --max-tokens out" in decide(ready, "results/poor-set.json", "good", "--max-tokens", "9").complaint
     assert [file.read_bytes() for file in files] == before
 
 

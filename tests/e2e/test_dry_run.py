@@ -59,13 +59,13 @@ def test_a_server_is_described_and_gets_no_request_for_text(ready: CommandLine) 
 
 
 def test_it_counts_what_is_stored_and_refuses_what_the_run_would_refuse(ready: CommandLine) -> None:
-    real = ready(*SCRIPTED, "-n", "2")
+    real = ready(*SCRIPTED, "-n", "2", "--max-tokens", "512")
     assert "plan: 8 problems, 16 samples; tokens: at most 8,192 out" in real.err
     with (ready.directory / "out/r.samples.jsonl").open("a") as samples:
         samples.write('{"problem_id": "p0", "ind')  # a real run would repair this
 
     def counts(*options: str) -> tuple[int, int, int]:
-        (run,) = dry(ready, *SCRIPTED, "-n", "3", *options)[0]["runs"]
+        (run,) = dry(ready, *SCRIPTED, "-n", "3", "--max-tokens", "512", *options)[0]["runs"]
         return run["generated"], run["judged"], run["completion_tokens"] // 512
 
     assert counts() == (16, 16, 8)
@@ -79,7 +79,7 @@ def test_it_counts_what_is_stored_and_refuses_what_the_run_would_refuse(ready: C
 def test_both_runs_warn_of_long_references_and_prompts(halo: CommandLine) -> None:
     halo.write("set.jsonl", PROBLEMS[0] | {"solution": "x = 1\n" * 400}, PROBLEMS[1] | {"prompt": "Why? " * 900})
     with serving(context=1000) as server:
-        command = (*RUN, "-m", server.url, "-n", "1")
+        command = (*RUN, "-m", server.url, "-n", "1", "--max-tokens", "512")
         for answer in (dry(halo, *command)[1], halo(*command)):
             assert "references longer than the token limit: about 1 of 1 ('p0' has about 800" in answer.err
             assert "--max-tokens 2048" in answer.err
@@ -90,7 +90,7 @@ def test_an_agents_tokens_follow_from_steps_and_context(halo: CommandLine) -> No
     halo.write("set.jsonl", project("a"), project("b"))
     for context, prompt_tokens in ((40_000, 2 * 10 * 40_000), (None, None)):
         with serving(context=context) as server:
-            plan, _ = dry(halo, *RUN, "-m", server.url, "--max-steps", "10", *PRICES)
+            plan, _ = dry(halo, *RUN, "-m", server.url, "--max-steps", "10", "--max-tokens", "4096", *PRICES)
         assert (plan["prompt_tokens"], plan["completion_tokens"]) == (prompt_tokens, 2 * 10 * 4096)
         assert (plan["cost"] is None) == (context is None)
         typical = plan["runs"][0]["typical"]
@@ -214,5 +214,5 @@ def test_a_training_lists_its_phases(halo: CommandLine, tmp_path_factory: pytest
     assert [run["title"] for run in (dev, *others)] == [*sampled, "baseline: greedy", "final: greedy", "sham: greedy"]
     assert sum(run["samples"] for run in plan["runs"]) <= 1200
     assert (baseline["samples"], baseline["downloads"][0]["what"]) == (16 * 4, "model smollm2-135m")
-    assert plan["cost"] == pytest.approx(taught["samples"] * 1024 * 10 / 1e6)
+    assert plan["cost"] == pytest.approx(taught["completion_tokens"] * 10 / 1e6)
     assert not any("--max-tokens" in warning for run in plan["runs"] for warning in run["warnings"])

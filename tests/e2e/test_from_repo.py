@@ -47,7 +47,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Made:
 def test_the_set_has_the_sound_problems_and_says_why_it_lacks_the_others(made: Made) -> None:
     assert made.answer.status == 0
     assert "resuming the set" in made.answer.err
-    assert made.answer.out.endswith("--prompts ./mine --max-tokens 512\n")
+    assert made.answer.out.endswith("--prompts ./mine\n")
     assert {name: record["in_process"] for name, record in made.lines("problems.jsonl").items()} == {
         "shop.text.shout": False,
         "shop.text.words": False,

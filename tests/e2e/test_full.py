@@ -143,7 +143,6 @@ def _another_plan(halo: CommandLine, command: tuple[str, ...], root: Path) -> No
     """Other settings in the same directory: refused, with what is different, and nothing is touched."""
     before = contents(root)
     for option, value, said in (
-        ("--cycles", "2", "cycles: 1 there, 2 now"),
         ("--batch-size", "2", "training.batch: 4 there, 2 now"),
         ("--keep", "best", 'rules.keep: "accepted" there, "best" now'),
         ("--seed", "1", "seed: 0 there, 1 now"),
@@ -475,13 +474,9 @@ def test_cycles_that_kept_only_their_adapters_are_models_and_stages(shared: Comm
 
 
 @TRAINABLE
-def test_a_model_that_no_engine_can_sample_is_refused_before_anything_is_written(
-    shared: CommandLine, model_directory: Path
-) -> None:
+def test_a_model_that_only_generate_can_sample_gets_a_plan(shared: CommandLine, model_directory: Path) -> None:
     from support.families import write_family
 
     write_family("Nemotron 3", model_directory, shared.directory / "mamba")
-    answer = shared("raft", "train", "-m", "mamba", "-p", "train.jsonl", *QUICK, "-o", "refused")
-    assert (answer.status, "engine transformers cannot run" in answer.err) == (2, True)
-    assert "trying a step" not in answer.err
-    assert not (shared.directory / "refused").exists()
+    answer = shared("raft", "train", "-m", "mamba", "-p", "train.jsonl", *QUICK, "-o", "planned", "--dry-run")
+    assert answer.status == 0, answer.err

@@ -32,17 +32,19 @@ def test_every_hint_does_what_it_says(halo: CommandLine) -> None:
     assert first.out.count("token limit") == 1
     there = (halo.directory / "my run.samples.jsonl").read_bytes()
     commands = hints(first)
-    assert list(commands) == ["let it write more", "look at every sample", "add samples for pass@10"]
+    assert list(commands) == ["finish the answers that were cut", "look at every sample", "add samples for pass@10"]
 
-    assert halo.shell(commands["let it write more"]).status == 0
-    longer = halo.json("my run-tokens-14.json")
-    assert (longer["run"]["sampling"]["max_tokens"], longer["run"]["sampling"]["stop"]) == (14, ["it's"])
     assert halo.shell(commands["look at every sample"]).status == 0
     assert (halo.directory / "report.html").exists()
     more = halo.shell(commands["add samples for pass@10"])
     assert more.status == 0, more.err
     assert halo.json("my run.json")["pass_at_k"]["10"] is not None
     assert (halo.directory / "my run.samples.jsonl").read_bytes().startswith(there)
+
+    assert halo.shell(commands["finish the answers that were cut"]).status == 0
+    sampling = halo.json("my run.json")["run"]["sampling"]
+    assert sampling["max_tokens"] == 4096
+    assert sampling["stop"] == ["it's"]
     assert "add samples for pass@10" not in hints(more)
 
 
@@ -50,9 +52,9 @@ def test_thinking_that_was_cut_gets_more_room(halo: CommandLine) -> None:
     halo.write("problems.jsonl", ADD)
     halo.write("answers.jsonl", {"problem_id": "add", "text": "<think>Well", "finish_reason": "length"})
     commands = hints(halo(*RUN, "--samples", "1", "--k", "1", "--output", "x.json"))
-    assert list(commands) == ["let it think longer", "look at every sample"]
-    assert halo.shell(commands["let it think longer"]).status == 0
-    assert halo.json("x-think-8192.json")["run"]["sampling"]["think_budget"] == 8192
+    assert list(commands) == ["finish the answers that were cut", "look at every sample"]
+    assert halo.shell(commands["finish the answers that were cut"]).status == 0
+    assert halo.json("x.json")["run"]["sampling"]["think_budget"] > 32_768
 
 
 def test_the_demo_leads_to_a_real_benchmark(halo: CommandLine) -> None:

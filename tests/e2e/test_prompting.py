@@ -125,7 +125,7 @@ def test_a_problem_says_how_it_is_sampled(ready: CommandLine, server: Server) ->
     ready.write("problems.jsonl", PROBLEMS[0], {**PROBLEMS[1], **own})
     asked = run(ready, server, "--temperature", "0.3", "--think-budget", "90", "--system-prompt", "Be long.")
     plain, special = asked["Print 0."], asked["Print 1."]
-    assert (plain["temperature"], plain["top_p"], plain["max_tokens"]) == (0.3, 0.95, 512 + 90)
+    assert (plain["temperature"], plain["top_p"], plain["max_tokens"]) == (0.3, 0.95, 4096 + 90)
     assert (special["temperature"], special["top_p"], special["max_tokens"]) == (0, 0.5, 9 + 90)
     assert [body["messages"][0]["content"] for body in (plain, special)] == ["Be long.", "Be brief."]
     result = ready.json("x.json")

@@ -18,6 +18,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from halo_forge._util import python_syntax
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.answers.extract.literals import LITERAL, end_of_literal
@@ -86,7 +87,7 @@ def _syntax_tree(code: str) -> str:
     """Python code as the dump of its syntax tree without docstrings; as text if it does not parse."""
     try:
         with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-            tree = ast.parse(code)
+            tree = python_syntax.parse(code)
         for node in ast.walk(tree):
             if isinstance(node, _WITH_DOCSTRING) and ast.get_docstring(node, clean=False) is not None:
                 node.body = node.body[1:] or [ast.Pass()]
