@@ -57,6 +57,7 @@ WRITERS = [
         marks=pytest.mark.nightly,
     ),
     pytest.param(["data check stdin.jsonl"], id="check"),
+    pytest.param(["data strengthen stdin.jsonl"], id="strengthen"),
     pytest.param([f"{FROM_REPO} -o out"], id="from-repo", marks=pytest.mark.nightly),
     pytest.param([f"{RUN} -o a", "data export a.json -o sft.jsonl"], id="export"),
     pytest.param(["serve --port 0 --prompts projects.jsonl --nemo-gym gym"], id="serve", marks=pytest.mark.nightly),
