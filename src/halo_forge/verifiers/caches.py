@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path, cached_directory, evict, lock_directory, remove_directory
@@ -36,7 +37,7 @@ from halo_forge.verifiers.toolchain import NO_DIRECTORY, Toolchain
 
 KIND = "headers"  # the directory's name in the cache
 _MAX_BYTES = 2 * 1024**3  # for all headers together; one with <bits/stdc++.h> takes 100 MB
-_FORMAT = 1  # version of the layout of a header's directory; raise it when the layout changes
+_FORMAT = 2  # raise it when the layout of a header's directory changes, or what is checked before a build
 _log = logging.getLogger(__name__)
 
 
@@ -56,7 +57,7 @@ class HeaderCache:
     name: str
     fast_args: tuple[str, ...]
     settings: Headers
-    _uses: Counter[bytes] = field(default_factory=Counter)  # how often each block of includes had no header
+    _uses: Counter[bytes] = field(default_factory=Counter)  # how often each block of includes was needed
     _tried: set[bytes] = field(default_factory=set)  # the blocks of includes for which a build was started
     _up_to_date: set[Path] = field(default_factory=set)  # the header directories that were already validated
     _mutex: threading.Lock = field(default_factory=threading.Lock)
@@ -97,6 +98,8 @@ class HeaderCache:
         if not includes:
             yield None
             return
+        with self._mutex:
+            self._uses[includes] += 1
         key = (self.identity, includes)
         directory = cache_path(KIND, key, self.name)
         lock = self._lock_if_up_to_date(directory)
@@ -131,8 +134,8 @@ class HeaderCache:
     def _is_worth_building(self, includes: bytes) -> bool:
         """Whether to build a header now. True at most once per header, so that no thread repeats or retries a build."""
         with self._mutex:
-            self._uses[includes] += 1
-            is_among_first_headers = len(self._tried) < self.settings.eager
+            # Cached blocks count too. Otherwise each run would build the next few, which are ever rarer.
+            is_among_first_headers = includes in islice(self._uses, self.settings.eager)
             is_needed_often = self._uses[includes] >= self.settings.min_uses
             if includes in self._tried or not (is_among_first_headers or is_needed_often):
                 return False

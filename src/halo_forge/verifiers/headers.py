@@ -17,7 +17,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -29,6 +29,9 @@ PREFIX_HEADER = "block.h"
 TWICE = "twice.h"  # a file that has the includes twice
 TO_RESULT = ("-o", RESULT_PATH)
 """Compiler arguments, to be appended to a command, that write the output straight to the command's result."""
+RENAME_MAIN = "#define main halo_forge_other_main\n"
+"""The line before an answer that is joined with tests. No header that it could affect is precompiled."""
+USING_STD = b"using namespace std;\n"
 
 _GCH_FILE = f"{PREFIX_HEADER}.gch"
 _MANIFEST_FILE = "read.json"
@@ -51,7 +54,8 @@ class Headers:
         precompile: builds the precompiled header of `PREFIX_HEADER`.
         fast_args: additional arguments, used if `CompiledLanguage.warm` could be built. With the known flags they only
             save time or make the compile fail.
-        eager: how many headers each process builds when they are first needed.
+        eager: how many of the first blocks of includes that a process meets are built at once. The most common blocks
+            are likely to be among them.
         min_uses: how often any further header has to be needed before it is built. Building it takes about as long as
             it saves in that many compiles.
     """
@@ -61,7 +65,7 @@ class Headers:
     precompile: tuple[str, ...]
     fast_args: tuple[str, ...] = ()
     eager: int = 8
-    min_uses: int = 3
+    min_uses: int = 5
 
 
 def build_header(
@@ -93,6 +97,8 @@ def build_header(
     expanded = compile(("/bin/sh", "-c", _PREPROCESS_AND_LIST, "compile", RESULT_FD, *expand), {TWICE: twice})
     if not is_idempotent(expanded.result):
         raise JudgeError("including it again makes a difference")
+    if re.search(rb"\bmain\b", expanded.result):
+        raise JudgeError("it mentions main, which a source may have renamed")
     # A make rule that lists the source itself and all headers.
     header_paths = expanded.stdout.decode(errors="surrogateescape").replace("\\\n", " ").partition(":")[2].split()
     if any("\\" in path or "$" in path for path in header_paths):  # make's escapes, which we do not decode
@@ -117,6 +123,7 @@ def is_idempotent(expanded: bytes) -> bool:
     second, end_mark, _ = rest.partition(_END_MARK + b" 1\n")
     if not second_mark or not end_mark:
         return False  # a header uses __COUNTER__
+    second = second.replace(USING_STD, b"")  # repeating it changes nothing
     if not all(_MACRO.match(line) for line in second.splitlines() if line.strip()):
         return False  # the second pass produces more than #define and #undef
     first_pass = _definitions(first)
@@ -165,8 +172,10 @@ _WHITE_SPACE = re.compile(rb"(?:[ \t\n]|\r\n)*")
 # One safe character of a comment. A backslash or ??/ may continue the line, and compilers disagree about NUL.
 _PLAIN = rb"[^\n\\?\0\r]|\?(?!\?/)"
 _LINE_END = rb"\r?(?:\n|\Z)"
-_LINE_COMMENT = re.compile(rb"//(?:%b)*%b" % (_PLAIN, _LINE_END))
-_COMMENT = re.compile(rb"/\*(?:%b|\r?\n)*?\*/" % _PLAIN)
+_LINE_COMMENT = rb"//(?:%b)*%b" % (_PLAIN, _LINE_END)
+_COMMENT = rb"/\*(?:%b|\r?\n)*?\*/" % _PLAIN
+_PASSED_OVER = re.compile(b"|".join((_LINE_COMMENT, _COMMENT, RENAME_MAIN.encode())))
+_USING_STD = re.compile(USING_STD.strip())
 # A line such as "#include <vector>  // why"
 _INCLUDE = re.compile(
     rb"#[ \t]*include[ \t]*<(\w[\w+./-]*)>[ \t]*(?:/\*(?:%b)*?\*/[ \t]*)?(?://(?:%b)*)?%b" % (_PLAIN, _PLAIN, _LINE_END)
@@ -177,23 +186,42 @@ _QUOTED_SOURCE = rb"[ ]*(?:\d+|\+\+\+(?! \|\+#include))? \|.*"
 _TERMINATED = rb"compilation terminated\."
 
 
-def leading_includes(source: bytes) -> bytes:
-    """The ``#include <NAME>`` lines at the start of a source, where only white space and comments come between."""
-    names: list[bytes] = []
+def leading_includes(source: bytes, guarded: Sequence[bytes] = ()) -> bytes:
+    """The block of includes at the start of a source; see `split_includes`."""
+    return split_includes(source, guarded)[0]
+
+
+def split_includes(source: bytes, guarded: Sequence[bytes] = ()) -> tuple[bytes, bytes]:
+    """The ``#include <NAME>`` lines at the start of a source, in one spelling, and the code that follows them.
+
+    White space, comments and `RENAME_MAIN` are passed over. `USING_STD` is kept if an include follows it. `guarded` are
+    texts of our own with an include guard, which count as includes.
+    """
+    lines: list[bytes] = []
     offset, at_line_start = 0, True
     while True:
         if space := _WHITE_SPACE.match(source, offset):
             at_line_start = at_line_start or b"\n" in space[0]
             offset = space.end()
+        if at_line_start and (text := next((text for text in guarded if source.startswith(text, offset)), None)):
+            lines.append(text)
+            offset += len(text)
+            continue
+
         if at_line_start and (match := _INCLUDE.match(source, offset)):
             if b".." in match[1]:  # <../x.h> may lead out of the include directories
                 break
-            names.append(match[1])
-        elif not (match := _LINE_COMMENT.match(source, offset) or _COMMENT.match(source, offset)):
+            lines.append(b"#include <%s>\n" % match[1])
+        elif match := _USING_STD.match(source, offset):
+            lines.append(USING_STD)
+        elif not (match := _PASSED_OVER.match(source, offset)):
             break
         at_line_start = match[0].endswith(b"\n")
         offset = match.end()
-    return b"".join(b"#include <%s>\n" % name for name in names)
+
+    while lines and lines[-1] == USING_STD:  # so that sources with and without it share a header
+        lines.pop()
+    return b"".join(lines), source[offset:]
 
 
 def mentions_only(source_name: str, message: bytes) -> bool:

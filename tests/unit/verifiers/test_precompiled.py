@@ -42,6 +42,8 @@ BLOCK = b"#include <a>\n"
         ("#include <a>\n#include <b.h>\nint x;\n#include <c>\n", ["a", "b.h"]),
         ("// why?\n\n/* two\nlines */\n  #  include  <sys/types.h>  // for x\r\n#include<a>", ["sys/types.h", "a"]),
         ("#include <a> /* it */ // this\n#include <b> /* on\n */\n", ["a"]),
+        ("#include <a>\n#define main halo_forge_other_main\n#include <b>\nusing namespace std;\n", ["a", "b"]),
+        ("#define main other\n#include <a>\n", []),
         ("#define X\n#include <a>\n", []),
         ("#include <a>\n#pragma once\n#include <b>\n", ["a"]),
         ("#include <a>\n#if 1\n#include <b>\n", ["a"]),
@@ -176,6 +178,7 @@ class TestHeaderCache:
             Execution(0, None, b"", b"", 0.0, 0.0, result=EXPANDED.replace(b"end 1", b"end 2")),
             Execution(0, None, b"twice.h: /a\\ b\n", b"", 0.0, 0.0, result=EXPANDED),
             Execution(0, None, b"", b"", 0.0, 0.0, result=b""),
+            Execution(0, None, b"", b"", 0.0, 0.0, result=b"int main();\n" + EXPANDED),
         ],
     )
     def test_what_can_not_be_made_is_tried_once(self, answer: Execution) -> None:
@@ -200,10 +203,15 @@ class TestHeaderCache:
 
     def test_after_the_first_few_only_what_comes_again(self) -> None:
         headers = self._headers()
-        for _ in range(2):
+        for _ in range(4):
             made = [number for number in range(20) if _look(headers, b"#include <a%d>\n" % number)]
             assert made == list(range(8))
-        assert _look(headers, b"#include <a19>\n") is not None  # the third time
+        assert _look(headers, b"#include <a19>\n") is not None  # the fifth time
+
+    def test_a_second_run_builds_no_rare_headers(self) -> None:
+        for headers in (self._headers(), self._headers()):
+            made = [number for number in range(20) if _look(headers, b"#include <a%d>\n" % number)]
+            assert made == list(range(8))
 
     def test_where_making_takes_long_only_what_comes_often(self) -> None:
         headers = self._headers(eager=0, min_uses=30)

@@ -18,7 +18,7 @@ from pathlib import PurePosixPath
 from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
-from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
+from halo_forge.verifiers.headers import PREFIX_HEADER, RENAME_MAIN, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports, split_tests
 from halo_forge.verifiers.joining.braces import C_FAMILY
 from halo_forge.verifiers.joining.declarations import Declaration, identifiers, is_main, remove_declarations
@@ -69,7 +69,7 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
     else:
         answer += prompt_imports(parts.prompt, parts.answer, ("#include", "using ")) + parts.prompt_helpers(C_FAMILY)
         # The answer's own examples need not compile. A main that stays is renamed.
-        answer += f"#define main halo_forge_other_main\n{remove_declarations(parts.answer, C_FAMILY, _is_example)}"
+        answer += RENAME_MAIN + remove_declarations(parts.answer, C_FAMILY, _is_example)
     answer, parts = _with_types_first(answer, parts, headers)
     tests = parts.distinct_tests(answer, C_FAMILY)
     # MultiPL-E's tests must get the answer's `search`, even if "using namespace std" brings in std::search.
