@@ -149,7 +149,7 @@ class Recording:
 
     def run(self, command: Command) -> Execution:
         execution = self._inner.run(command)
-        if command.wants_result and "-dD" not in command.argv and "block.h" not in command.argv:
+        if command.wants_result and {"-dD", "block.h", "./program"}.isdisjoint(command.argv):
             self.made = execution.result
             self.argv = command.argv
             self.compiles += 1

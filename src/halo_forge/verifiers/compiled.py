@@ -40,7 +40,15 @@ from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, fai
 from halo_forge.verifiers.caches import HeaderCache, cached_files
 from halo_forge.verifiers.frameworks import cpp, java, javascript
 from halo_forge.verifiers.frameworks.base import TestFramework, with_report
-from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, may_affect_linker, mentions_only
+from halo_forge.verifiers.frameworks.cpp_headers import PROBE_ARGS, AnswerBeforeFramework, framework_includes
+from halo_forge.verifiers.headers import (
+    PREFIX_HEADER,
+    TO_RESULT,
+    leading_includes,
+    may_affect_linker,
+    mentions_only,
+    read_added_names,
+)
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.libraries import check_javatuples
 from halo_forge.verifiers.output_comparison import run_cases
@@ -340,20 +348,38 @@ class CompiledVerifier:
         if cache is None or may_affect_linker(source):
             return None
         compiler, *arguments = toolchain.argv(toolchain.spec.compile, names, command.limits)
-        with cache.lease(leading_includes(source)) as directory:
+        command = replace(command, argv=(compiler, *cache.fast_args, *arguments, *TO_RESULT))
+        guarded = framework_includes(toolchain.spec)
+        answer = AnswerBeforeFramework.of(source, guarded) if guarded else None
+        if answer is not None and (execution := self._compile_framework_first(cache, answer, names, command)):
+            return execution
+
+        with cache.lease(leading_includes(source, guarded)) as directory:
             if directory is None and not cache.fast_args:
                 return None
-            include = () if directory is None else ("-include", str(directory / PREFIX_HEADER))
-            # Make the directory of all headers visible, so that one zygote can serve compiles with any of them.
-            read_only = command.read_only if directory is None else (*command.read_only, directory.parent)
-            argv = (compiler, *include, *cache.fast_args, *arguments, *TO_RESULT)
-            execution = self.context.run(replace(command, argv=argv, read_only=read_only))
+            execution = self.context.run(_with_header(command, directory))
         if execution.killed_by is not None:
             return None
         if execution.exit_code == 0:
             return execution if execution.result else None
         is_error_in_source = execution.exit_code == 1 and mentions_only(names.source, execution.stderr)
         return execution if is_error_in_source else None
+
+    def _compile_framework_first(
+        self, cache: HeaderCache, answer: AnswerBeforeFramework, names: SourceNames, command: Command
+    ) -> Execution | None:
+        """Compile with the tests' includes precompiled too; ``None`` if that fails, or the answer may gain from it."""
+        with cache.lease(answer.all_includes) as directory:
+            added = None if directory is None else read_added_names(directory)
+            if added is None or answer.uses_any(added):
+                return None
+
+            probe = replace(command, argv=(*command.argv, *PROBE_ARGS), files={names.source: answer.probe})
+            with cache.lease(leading_includes(answer.text)) as own_directory:
+                if not answer.compiles_alone(self.context.run(_with_header(probe, own_directory)).stderr):
+                    return None
+            execution = self.context.run(_with_header(command, directory))
+        return execution if execution.killed_by is None and execution.exit_code == 0 and execution.result else None
 
     def _compile_normally(self, toolchain: Toolchain, command: Command) -> Execution:
         spec = toolchain.spec
@@ -416,6 +442,16 @@ def run_command(
         wants_result=spec.tests.writes_report,
         read_only=toolchain.read_only if needs_tools else spec.run_directories,
     )
+
+
+def _with_header(command: Command, directory: Path | None) -> Command:
+    """A compiler's command that reads the precompiled header in `directory` first, if there is one."""
+    if directory is None:
+        return command
+    compiler, *arguments = command.argv
+    argv = (compiler, "-include", str(directory / PREFIX_HEADER), *arguments)
+    # Make the directory of all headers visible, so that one zygote can serve compiles with any of them.
+    return replace(command, argv=argv, read_only=(*command.read_only, directory.parent))
 
 
 def _source_files(program: Program) -> dict[str, bytes]:

@@ -21,9 +21,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import msgspec
+
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_FD, RESULT_PATH, Command
 from halo_forge.types import Execution
+from halo_forge.verifiers.header_names import declared_names
 
 PREFIX_HEADER = "block.h"
 TWICE = "twice.h"  # a file that has the includes twice
@@ -32,12 +35,17 @@ TO_RESULT = ("-o", RESULT_PATH)
 RENAME_MAIN = "#define main halo_forge_other_main\n"
 """The line before an answer that is joined with tests. No header that it could affect is precompiled."""
 USING_STD = b"using namespace std;\n"
+TESTS_MARK = b"// the tests' includes\n"
+"""The line of a block after which come includes that the source has only after the answer."""
+FRAMEWORK_GUARD = b"HALO_FORGE_FRAMEWORK"
 
 _GCH_FILE = f"{PREFIX_HEADER}.gch"
 _MANIFEST_FILE = "read.json"
+_ADDED_FILE = "added.json"
 _MAGIC = b"gpch"  # the first bytes of a precompiled header of gcc
 _PREPROCESS_AND_LIST = 'result=$1; shift; "$@" -MD -MF read -o "/proc/self/fd/$result" && exec cat read'
 _SECOND_MARK, _END_MARK = b"halo_forge_second_time", b"halo_forge_end"
+_ADDED_MARK = b"halo_forge_added\n"
 # stdio.h leaves this macro defined if stdarg.h was included before. It has no effect then, because stdarg.h has an
 # include guard.
 _IGNORED_MACRO = b"__need___va_list"
@@ -68,6 +76,29 @@ class Headers:
     min_uses: int = 5
 
 
+@dataclass(frozen=True, slots=True)
+class AddedNames:
+    """The macros that the includes after `TESTS_MARK` define or change, and the other names that they declare."""
+
+    macros: frozenset[str]
+    declared: frozenset[str]
+
+
+def read_added_names(directory: Path) -> AddedNames | None:
+    """The `AddedNames` of a precompiled header; ``None`` if they can't be read."""
+    try:
+        return msgspec.json.decode((directory / _ADDED_FILE).read_bytes(), type=AddedNames)
+    except (OSError, msgspec.DecodeError):
+        return None
+
+
+def _added_names(expanded: bytes) -> AddedNames:
+    own, _, added = expanded.partition(_SECOND_MARK)[0].partition(_ADDED_MARK)
+    before = _definitions(own)
+    macros = (name.decode() for name, text in _definitions(added).items() if before.get(name) != text)
+    return AddedNames(frozenset(macros), frozenset(declared_names(added.decode(errors="replace"))))
+
+
 def build_header(
     template: Command,
     run: Callable[[Command], Execution],
@@ -93,9 +124,10 @@ def build_header(
         return execution
 
     # The marks delimit the second pass. __COUNTER__ gives 0 and then 1 there, unless a header uses it too.
-    twice = includes + _SECOND_MARK + b" __COUNTER__\n" + includes + _END_MARK + b" __COUNTER__\n"
+    first = includes.replace(TESTS_MARK, _ADDED_MARK)
+    twice = first + _SECOND_MARK + b" __COUNTER__\n" + includes + _END_MARK + b" __COUNTER__\n"
     expanded = compile(("/bin/sh", "-c", _PREPROCESS_AND_LIST, "compile", RESULT_FD, *expand), {TWICE: twice})
-    if not is_idempotent(expanded.result):
+    if not is_idempotent(expanded.result, may_count=FRAMEWORK_GUARD in includes):
         raise JudgeError("including it again makes a difference")
     if re.search(rb"\bmain\b", expanded.result):
         raise JudgeError("it mentions main, which a source may have renamed")
@@ -108,19 +140,25 @@ def build_header(
     if not precompiled.startswith(_MAGIC):
         raise JudgeError("the compiler made no precompiled header of it")
     manifest = json.dumps({"size": len(precompiled), "read": headers}).encode()
-    for name, content in {PREFIX_HEADER: includes, _GCH_FILE: precompiled, _MANIFEST_FILE: manifest}.items():
+    files = {PREFIX_HEADER: includes, _GCH_FILE: precompiled, _MANIFEST_FILE: manifest}
+    if TESTS_MARK in includes:
+        files[_ADDED_FILE] = msgspec.json.encode(_added_names(expanded.result))
+    for name, content in files.items():
         (directory / name).write_bytes(content)
         (directory / name).chmod(0o644)
     directory.chmod(0o755)  # compilers run as a different user
 
 
-def is_idempotent(expanded: bytes) -> bool:
+def is_idempotent(expanded: bytes, *, may_count: bool = False) -> bool:
     """Whether including some headers a second time produces no text and leaves every macro unchanged.
 
-    `expanded` is the preprocessor's output for `TWICE`, a file that includes them twice.
+    `expanded` is the preprocessor's output for `TWICE`, a file that includes them twice. With `may_count`, the first
+    pass may use ``__COUNTER__``, as doctest does. gcc restores its value from a precompiled header.
     """
-    first, second_mark, rest = expanded.partition(_SECOND_MARK + b" 0\n")
-    second, end_mark, _ = rest.partition(_END_MARK + b" 1\n")
+    counted = re.search(_SECOND_MARK + rb" (\d+)\n", expanded) if may_count else None
+    count = 0 if counted is None else int(counted[1])
+    first, second_mark, rest = expanded.partition(_SECOND_MARK + b" %d\n" % count)
+    second, end_mark, _ = rest.partition(_END_MARK + b" %d\n" % (count + 1))
     if not second_mark or not end_mark:
         return False  # a header uses __COUNTER__
     second = second.replace(USING_STD, b"")  # repeating it changes nothing

@@ -3,7 +3,8 @@
 The answer's macros are undefined before the tests, which use the library's ``assert``.
 
 A fast compile with the GNU compiler and linker produces exactly the same bytes as a normal one. It is not tried where
-that is uncertain, and if it fails, a normal compile follows (see `CompiledVerifier`).
+that is uncertain, and if it fails, a normal compile follows (see `CompiledVerifier`). Test frameworks have a rule of
+their own, in `halo_forge.verifiers.frameworks.cpp_headers`.
 """
 
 from __future__ import annotations
