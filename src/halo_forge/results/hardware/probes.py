@@ -222,7 +222,12 @@ class NvidiaGpu:
         )
 
     def _used_bytes(self, handle: Any) -> int:
-        memory = self.nvml.nvmlDeviceGetMemoryInfo(handle)
+        try:  # version 2 leaves out what the driver reserves, as nvidia-smi does
+            memory = self.nvml.nvmlDeviceGetMemoryInfo(handle, self.nvml.nvmlMemory_v2)
+        except Exception:  # an older driver or pynvml lacks it; any other fault comes again
+            memory = None
+        if memory is None or memory.used > memory.total:
+            memory = self.nvml.nvmlDeviceGetMemoryInfo(handle)
         if memory.used > memory.total:
             raise ValueError(f"the driver reported {memory.used} bytes in use, of {memory.total}")
         return int(memory.used)

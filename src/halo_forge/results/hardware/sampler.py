@@ -51,6 +51,7 @@ _STORE_INTERVAL_S = 5.0  # minimum time between saves; a killed session loses th
 _STORE_SHARE = 0.005  # the time between saves grows to this fraction of the session's length
 _TIMEOUT_S = 10.0  # how long to wait for a driver that may hang
 _COUNTER_LAG_S = 1.0  # an energy counter may update only this often
+_MIN_COUNTER_SHARE = 0.1  # of the energy that the lower of two power readings implies; less is a broken counter
 _MAX_GAP_S = 30.0  # power and load are not interpolated between readings that are further apart
 _MAX_FOREIGN_PIDS = 8
 _TOO_FAR_APART = "its readings were too far apart"
@@ -320,7 +321,12 @@ def _energy_between(log: DeviceLog, before: Reading, now: Reading, seconds: floa
         counter_j = None
 
     powers = [power_w for power_w in (before.power_w, now.power_w) if power_w is not None and 0 <= power_w <= MAX_W]
-    if not counter_j and len(powers) == 2 and seconds <= _MAX_GAP_S:
+    can_integrate = len(powers) == 2 and seconds <= _MAX_GAP_S
+    if counter_j and can_integrate and counter_j < _MIN_COUNTER_SHARE * min(powers) * seconds:
+        log.faults["energy_j"] = "its energy counter rises far more slowly than its power readings imply"
+        log.counter_replaced, counter_j = True, None
+
+    if not counter_j and can_integrate:
         log.counter_replaced |= is_stalled
         return sum(powers) / 2 * seconds
     if counter_j is None and seconds > _MAX_GAP_S:

@@ -119,7 +119,7 @@ class DeviceLog:
 
     Attributes:
         counted: whether its energy counter was used at least once.
-        counter_replaced: whether its power has stood in for its stalled counter, which is ignored from then on.
+        counter_replaced: whether its power has stood in for its stalled or slow counter, which is then ignored.
         ours: whether a process of the run was observed on it.
         others: ids of observed processes that do not belong to the run.
         strangers: whether a process was observed whose owner is unknown, because it is in a different PID namespace.

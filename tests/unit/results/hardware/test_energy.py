@@ -191,3 +191,9 @@ def test_days_of_looks_stay_few_slices_and_lose_nothing() -> None:
     assert joules(session) == pytest.approx(3 * (looks - 1))
     assert max(piece.devices[0].memory_bytes or 0 for piece in session.slices) == looks - 1
     assert all(a.end == b.start for a, b in pairwise(session.slices))
+
+
+@pytest.mark.parametrize(("counted_w", "reported_w"), [(0.2, 200), (120, 120)])
+def test_power_replaces_a_counter_only_if_that_is_far_too_slow(counted_w: float, reported_w: float) -> None:
+    session = looked_at([listed(Reading(energy_j=counted_w * i, power_w=200.0) for i in range(5))], range(5))
+    assert joules(session) == pytest.approx(4 * reported_w)

@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -373,3 +374,15 @@ def test_a_missing_call_does_not_hide_why_there_is_no_temperature() -> None:
         "nvmlDeviceGetTemperatureV": {"error": "Function Not Found"},
     }
     assert "Not Supported" in nvidia_gpus(recording)[0].read().faults["temperature_c"]
+
+
+@pytest.mark.parametrize(("has_version_2", "used"), [(True, 8), (False, 912)])
+def test_the_drivers_reserve_is_left_out_if_nvml_tells_it_apart(has_version_2: bool, used: int) -> None:
+    class Driver(Recording):
+        def nvmlDeviceGetMemoryInfo(self, handle: int, version: int | None = None) -> SimpleNamespace:
+            if version and not has_version_2:
+                raise RuntimeError("Function Not Found")
+            return SimpleNamespace(total=GIB, used=8 if version else 912)
+
+    driver, _ = Driver.of("two_gpus.jsonl")
+    assert nvidia_gpus(driver)[0].read().memory_bytes == used
