@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from halo_forge.results.hardware.devices import is_remote
+from halo_forge.results.hardware.reserved import reserving_engine
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 from halo_forge.types.plan import total
@@ -83,11 +84,16 @@ def _memory(results: Sequence[Result]) -> float | None:
     """The runs' peak memory. It is unknown for a server or a Python function, whose process is not measured."""
     if any("://" in _source(result) or result.setting("model", "engine") == "function" for result in results):
         return None
-    return _largest(r.hardware.peak_memory_gb if r.hardware and _ran_locally(r) else None for r in results)
+    return _largest(r.hardware.peak_memory_gb if r.hardware and _shows_memory_needed(r) else None for r in results)
 
 
 def _gpu_memory(results: Sequence[Result]) -> float | None:
-    return _largest(r.hardware.gpu_peak_memory_gb if r.hardware and _ran_locally(r) else None for r in results)
+    return _largest(r.hardware.gpu_peak_memory_gb if r.hardware and _shows_memory_needed(r) else None for r in results)
+
+
+def _shows_memory_needed(result: Result) -> bool:
+    """Whether the peak memory depends on the model. A reservation depends on the machine, so it ranks nothing."""
+    return _ran_locally(result) and reserving_engine(result.setting("model")) is None
 
 
 def _speed(results: Sequence[Result]) -> float | None:

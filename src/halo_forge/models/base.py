@@ -246,11 +246,13 @@ class Placement:
         device: ``CPU``, or the engine's name for the GPU with its product name.
         gpu_layers: how many of the model's `layers` llama.cpp has put on the GPU; ``None`` for other engines, and if
             llama.cpp does not say.
+        weights_gb: the GPU memory that the weights take, in GiB, if the engine reports it.
     """
 
     device: str = "CPU"
     gpu_layers: int | None = None
     layers: int | None = None
+    weights_gb: float | None = None
 
     def __str__(self) -> str:
         if self.gpu_layers is None or self.layers is None:

@@ -15,6 +15,7 @@ from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
 from halo_forge.results.caveats import find_caveats, has_sampling_options
 from halo_forge.results.common_failure import FailureReasons
 from halo_forge.results.hardware.figures import summarize_hardware
+from halo_forge.results.hardware.reserved import reservation_note
 from halo_forge.results.hardware.session import Session
 from halo_forge.results.judging_time import JudgingTime
 from halo_forge.results.schema import (
@@ -341,6 +342,8 @@ def hardware_notes(run: JSONObject) -> list[str]:
     notes = []
     if run["model"].get("engine") == "openai":
         notes.append("a server ran the model; the hardware figures do not include a remote server")
+    if (reservation := reservation_note(run["model"])) is not None:
+        notes.append(reservation)
     if "cluster" in run:
         notes.append("other machines judged, and their hardware is in no figure")
     return notes

@@ -187,7 +187,10 @@ class Generation:
             return
 
         self._is_loaded, load_s = True, time.monotonic() - started
-        identity.add_to_model(self._store, {identity.DEVICES: [asdict(placement)], identity.LOAD_TIME: load_s})
+        device = asdict(placement)
+        if placement.weights_gb is None:  # so that it equals the entry that an earlier release stored for this device
+            del device["weights_gb"]
+        identity.add_to_model(self._store, {identity.DEVICES: [device], identity.LOAD_TIME: load_s})
         if placement != Placement():
             self._listener(opening_notes.placement_note(placement))
 

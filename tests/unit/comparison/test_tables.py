@@ -247,3 +247,10 @@ def test_a_rounding_error_in_the_cost_puts_no_model_on_the_front() -> None:
 def test_a_benchmark_without_tokens_counts_for_the_speed() -> None:
     silent = cell("a", "y", 0, tokens={"completion": 0, "per_second": 0}, timing={"generation_time": 4})
     assert amounts(measured(1), silent)["tokens_per_second"] == 60 / (6 + 4)
+
+
+@pytest.mark.parametrize("engine", [{"engine": "vllm"}, {"engine_version": "httpx 0.28, server: SGLang"}])
+def test_reserved_memory_ranks_no_model(engine: dict[str, str]) -> None:
+    result = changed(measured(1), run={"model": {"size_bytes": 1, "source": "m", **engine}})
+    unknown = {key for key, amount in amounts(result).items() if amount is None}
+    assert unknown == {"peak_memory_gb", "gpu_peak_memory_gb"}

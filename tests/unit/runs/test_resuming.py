@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import json
 import os
-from dataclasses import asdict, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from halo_forge.errors import JudgedDifferently
-from halo_forge.models.base import Placement
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.runs import identity
@@ -434,12 +433,12 @@ def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
         assert identity.load_time(store.identity) is None
         for omitted in (["seed"], ["seed", "top_p"]):
             identity.add_engine_version(store, "2", events)
-            identity.add_to_model(store, {"devices": [asdict(Placement())], "load_time": 1.5})
+            identity.add_to_model(store, {"devices": [{"device": "CPU"}], "load_time": 1.5})
             identity.add_to_model(store, {"omitted_settings": omitted})
             identity.add_sandbox(store, "confined", events)
     added = {"engine_version": "1, then 2", "load_time": 3, "omitted_settings": ["seed", "top_p"]}
     assert read_json("r.run.json") == {
-        "model": MODEL | added | {"devices": [{"device": "CPU", "gpu_layers": None, "layers": None}]},
+        "model": MODEL | added | {"devices": [{"device": "CPU"}]},
         "sandbox": {"tier": "strict", "also": ["confined"]},
     }
     assert events[1:] == [Note("note: the run has used the strict sandbox, and resumes in the confined one")]

@@ -19,6 +19,7 @@ from typing import Any, TextIO
 
 from halo_forge.errors import first_line
 from halo_forge.models.base import limit_openmp_spinning
+from halo_forge.models.vllm.worker import EXTENSION, ReportsMemory
 from halo_forge.types import JSONObject
 
 Send = Callable[[JSONObject], None]
@@ -67,7 +68,19 @@ class _Engine:
             layout = {"is_3d_lora_weight": True} if "enable_mixed_moe_lora_format" in first_message["arguments"] else {}
             self._adapter = LoRARequest("adapter", 1, first_message["adapter"], **layout)
             self._engine.add_lora(self._adapter)  # loads it now, so that errors show before the first request
-        self._send({"ready": self._engine.model_config.max_model_len})
+
+        ready = {"ready": self._engine.model_config.max_model_len}
+        if first_message["arguments"].get("worker_extension_cls") == EXTENSION:
+            ready["weights_gb"] = self._weights_gb()
+        self._send(ready)
+
+    def _weights_gb(self) -> float | None:
+        """The GiB that the weights take on all GPUs, rounded so that the sessions of a run agree."""
+        try:
+            sizes: list[int] = self._engine.collective_rpc(ReportsMemory.halo_forge_weights_bytes.__name__)
+        except Exception:  # vLLM may raise anything, and a missing figure must not stop the run
+            return None
+        return round(sum(sizes) / 2**30, 2) if sizes and all(sizes) else None
 
     def serve(self, inbox: queue.SimpleQueue[JSONObject | None]) -> None:
         """Run the engine step by step, and read new messages before each step. At the end, stop vLLM's processes."""

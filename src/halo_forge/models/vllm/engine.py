@@ -23,6 +23,7 @@ import queue
 import re
 import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import Any
@@ -52,6 +53,7 @@ from halo_forge.models.transformers.load import (
     usable_memory,
 )
 from halo_forge.models.vllm.process import EXIT_GRACE_S, VllmProcess, engine_options, options_for_retry, shown
+from halo_forge.models.vllm.worker import EXTENSION
 from halo_forge.types import FinishReason, JSONObject
 
 _MAX_NUM_SEQS = {"cpu": 64, "cuda": 256}
@@ -110,6 +112,7 @@ class VllmEngine:
         version = f"{_vllm_version()}, torch {torch.__version__}"
         self.info = weights.info(name, source, "vllm", version, f"{device} {dtype}", *shown(user_options))
         self._process: VllmProcess | None = None
+        self._weights_gb: float | None = None
         length = int(self._arguments["max_model_len"])
         self.context = context_of(config) if length == _AUTO_LENGTH else length  # updated once vLLM has started
         self.request_ids = itertools.count()  # unique for the life of the engine
@@ -129,7 +132,7 @@ class VllmEngine:
     def load_model(self, cancel: threading.Event) -> Placement:
         if self._process is None:
             self._process = self._start(cancel)
-        return placement_on(self.device)
+        return replace(placement_on(self.device), weights_gb=self._weights_gb)
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         single_requests = split_requests(requests, lambda: 1)
@@ -163,6 +166,7 @@ class VllmEngine:
             if "failed" not in message:
                 on_failure.pop_all()
                 self.context = message["ready"]
+                self._weights_gb = message.get("weights_gb")
                 return process
         retry_options = options_for_retry(message["failed"])
         if not retry_options or not self._fixed_options.isdisjoint(retry_options):
@@ -267,7 +271,7 @@ def _device_arguments(device: str, max_length: int, user_options: Mapping[str, A
     if device != "cpu":
         if getattr(torch.cuda.get_device_properties(0), "is_integrated", False):
             arguments["gpu_memory_utilization"] = _UNIFIED_MEMORY_FRACTION
-        return arguments | {"max_model_len": _AUTO_LENGTH}
+        return arguments | {"max_model_len": _AUTO_LENGTH, "worker_extension_cls": EXTENSION}
     length = user_options.get("max_model_len", max_length)
     if "gpu_memory_utilization" not in user_options:  # vLLM uses this name on a CPU too
         arguments["kv_cache_memory_bytes"] = int(_KV_FRACTION * usable_memory(device))

@@ -7,7 +7,7 @@ Messages to vLLM: first ``{"arguments": …, "sampling": …, "adapter": …}``,
 "sampling": …}`` and ``{"drop": [7, …]}``. The process ends when its input ends. Messages from vLLM: once ``{"ready":
 context}``, for each sample ``{"done": 7, "ids": [ids], "finish": "stop" | "length"}``, and ``{"failed": reason}`` as
 the last message after an error. Until it is done, a sample gives ``{"more": 7, "ids": [ids]}`` every few tokens. Each
-token is sent once.
+token is sent once. On a GPU, the message ``ready`` also has ``weights_gb``.
 
 ``--engine-option KEY=VALUE`` sets a field of vLLM's ``EngineArgs``, such as ``tensor_parallel_size=2``.
 """
