@@ -92,13 +92,13 @@ def _tests_of(problem: Problem) -> Iterator[_Test]:
     defined = {"candidate", *re.findall(r"(?m)^(?:def|class) (\w+)", str(problem.reference_program))}
     for block in () if tree is None else ast.walk(tree):
         if isinstance(block, ast.Module | ast.FunctionDef):
-            for previous, statement in pairwise([None, *block.body]):
+            for previous, statement in pairwise([ast.Pass(), *block.body]):
                 with suppress(ValueError, TypeError):  # an argument is no literal
                     if test := _test_in(statement, previous, defined):
                         yield test
 
 
-def _test_in(statement: ast.stmt, previous: ast.stmt | None, defined: set[str]) -> _Test | None:
+def _test_in(statement: ast.stmt, previous: ast.stmt, defined: set[str]) -> _Test | None:
     for result, wrapper in _compared(statement):
         match result:
             case ast.Call(func=ast.Name(id=name), args=[inner], keywords=[]) if name in set(_WRAPPERS) - defined:
