@@ -440,7 +440,7 @@ def test_transformers_ends_the_thinking(thinking_directory: Path) -> None:
 
 @only_llamacpp
 def test_what_llama_cpp_refuses_is_an_engine_error(opener: Opener) -> None:
-    sampler = sampler_with(opener(SETTINGS), max_tokens="many")
+    sampler = sampler_with(opener(SETTINGS), top_p="most")
     with pytest.raises(EngineError, match="p/0"):
         drawn(sampler, GenerationRequest(PROBLEMS[0], 0, 2))
 

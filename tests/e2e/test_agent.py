@@ -71,7 +71,7 @@ def test_an_agent_solves_the_example(halo: CommandLine, form: str, sandbox: str)
     jsonschema.validate(result, schema())
     assert (result["agent"]["steps"], result["agent"]["endings"]) == (3, {"finished": {"episodes": 1, "passed": 1}})
     assert result["cost"]["total"] == pytest.approx((60 * 10 + 240 * 1 + 21 * 100) / 1e6)
-    assert (result["run"]["samples"], server.asked[-1].body["max_tokens"]) == (1, 4096)
+    assert (result["run"]["samples"], server.asked[-1].body["max_tokens"]) == (1, 4096 + 32_768)
     assert "300 in (80% from the cache), 21 out" in answer.out
     assert "does not say how long its context is" in answer.err
     assert not (halo.directory / "r.steps.jsonl").exists()

@@ -13,7 +13,7 @@ from halo_forge._util import python_syntax
 from halo_forge.problems.code_prompts import parse_python
 
 _CALL = re.compile(r"\s*(?:print\()?(?:Solution\(\)\.)?([A-Za-z_]\w*)\(")
-_ASKS_FOR_FUNCTION = re.compile(r"(?i)\b(?:function|method|class|def|implement|returns?)\b")
+_ASKS_FOR_FUNCTION = re.compile(r"(?i)\b(?:function|method|class|def|implement|returns?)\b|\b(?:write|define) `?\w+\(")
 # Such a program may have to parse calls, as an evaluator of expressions does.
 _ASKS_FOR_PROGRAM = re.compile(
     r"(?im)\b(?:stdin|standard input|a program|(?:first|single|one|each) line)\b|^\W*input\W*$"

@@ -44,7 +44,9 @@ def text_changes(stored: RunIdentity, requested: RunIdentity) -> list[str]:
     if own := _problem_changes("prompt or sampling", stored, requested, kinds):
         return own + settings
     # A digest cannot say what has changed, so it comes last.
-    return settings or _problem_changes("names or files in the prompt", stored, requested, [ASKED])
+    return settings or _problem_changes(
+        "the tested names or the files given to the model, in the prompt", stored, requested, [ASKED]
+    )
 
 
 def verdict_changes(stored: RunIdentity, requested: RunIdentity) -> list[str]:

@@ -20,6 +20,7 @@ WITH_TABLE = "table = {}\ndef f(n):\n    return table[n]\n"
         "found = f(None)\nif found:\n    print(1)\nelse:\n    print(2)\n",
         "for n in range(9):\n    assert f(n)\n",
         "unittest.main()\n",
+        "n = int(sys.argv[1])\nprint(f(n))\n",
         "print(f([1, 2,",
     ],
 )

@@ -24,7 +24,7 @@ SHARED: dict[str, tuple[list[tuple[Any, ...]], Callable[..., object]]] = {
     "form": ([("12:30",), ("09:45",)], lambda text: re.fullmatch(r"\d+:\d+", text)),
     "records": ([([("a", 1), ("b", 2)],), ([("c", 9)],)], lambda rows: all(s.isalpha() and n > 0 for s, n in rows)),
     "square": ([([[1, 2], [4, 3]],), ([[5]],)], lambda rows: {len(row) for row in rows} == {len(rows)}),
-    "dict": ([({"a": 1, "b": 5},), ({"c": 2},)], lambda table: min(table.values()) > 0),
+    "dict": ([({"a": 1, "b": 5},), ({"c": 2},)], lambda table: len(set(table.values())) == len(table)),
 }
 
 
@@ -46,6 +46,7 @@ def python_calls(tests: str) -> PythonCalls:
     [
         ("assert f(1) == 1", (2,), "assert f(2) == (2,)"),
         ("assert f(0) == []\nassert set(f(1)) == {1}", {"b", "a"}, "assert set(f(2)) == {'a', 'b'}"),
+        ("import solution\nassert solution.f(1) == 1", 2, "assert solution.f(2) == 2"),
         ("assert not f(1)", True, "assert bool(f(2)) == True"),
         ("assert math.isclose(f(1), 1, rel_tol=0.001)", 20.0, "assert abs(f(2) - 20) <= 0.02"),
         ("def test():\n\tfound = f(1)\n\tassert found == 1", 2, "\tassert f(2) == 2"),

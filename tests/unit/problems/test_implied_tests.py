@@ -42,6 +42,10 @@ def test_a_program_may_get_calls_as_its_input(row: dict[str, Any]) -> None:
     assert read_row(row).cases
 
 
+def test_a_signature_alone_asks_for_a_function() -> None:
+    assert read_row({"prompt": "Write same(x).", "cases": CALLS}).tests is not None
+
+
 def test_calls_in_another_language_are_refused(tmp_path: Path) -> None:
     assert "only in Python" in fault(write(tmp_path / "p.jsonl", {"prompt": ASKS, "language": "go", "cases": CALLS}))
 

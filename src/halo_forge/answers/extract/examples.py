@@ -18,7 +18,7 @@ _MAX_CHARACTERS = 100_000  # a longer answer is judged unchanged
 _STATEMENT = re.compile(r"^(?!(?:def|class|import|from|if __name__)\b)[A-Za-z_>]", re.M)
 _DEFINITION = re.compile(r"\s*(?:@|(?:async +)?def |class )")
 _ALWAYS_KEPT = re.compile(r"\b(?:def|class|import|__name__|setrecursionlimit)\b")
-_DEMONSTRATES = re.compile(r"\bassert\b|^>>>|\b(?:print|input|testmod|(?:unit|py)test\.main)\(", re.M)
+_DEMONSTRATES = re.compile(r"\bassert\b|\bsys\.argv\b|^>>>|\b(?:print|input|testmod|(?:unit|py)test\.main)\(", re.M)
 _KEEPS_STATE = re.compile(r"\bglobal\b|\bcls\.|cache|memo|\bopen\(")
 # Such tests run or import the answer as a script, and look at what its statements do.
 _RUNS_SCRIPT = re.compile(

@@ -80,7 +80,7 @@ def _show_disagreements(found: Sequence[Strengthened]) -> None:
         out().print(f"{name}: {item.call}{fate}\n  reference  {item.reference}\n  {answers}", soft_wrap=True)
     if len(clearest) > _MAX_DISAGREEMENTS:
         out().print("The details have the others.")
-    out().print()
+    out().print("Where the answers are right, fix the reference, and run this command again.\n")
 
 
 def _show_counts(found: Sequence[Strengthened]) -> None:

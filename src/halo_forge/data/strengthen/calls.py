@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from halo_forge.data.strengthen.shapes import Arguments, items_of
 
-NO_CALLS = "no test compares a call that has only literals"
+NO_CALLS = "it has no test such as assert f(1, [2]) == 3"
 DEFAULT_TOLERANCE = 1e-6
 
 

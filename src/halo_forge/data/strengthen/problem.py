@@ -143,7 +143,7 @@ def _calls_of(problem: Problem) -> Calls:
     if problem.tests is None or problem.is_tree:
         raise Unsuitable("it has no tests that call a function")
     if problem.solution is None:
-        raise Unsuitable("it has no reference solution")
+        raise Unsuitable("it has no reference (the key 'solution')")
     return CALLS[problem.language](replace(problem, solution=whole_program(problem), solution_form=SampleForm.PROGRAM))
 
 

@@ -89,7 +89,7 @@ def literal(value: Any) -> str:
 def _tests_of(problem: Problem) -> Iterator[_Test]:
     """The tests that always run. One in a ``with`` or ``try`` block may expect an error."""
     tree = parse_python(str(problem.tests))
-    defined = {"candidate", *re.findall(r"(?m)^(?:def|class) (\w+)", str(problem.reference_program))}
+    defined = {"candidate", "solution", *re.findall(r"(?m)^(?:def|class) (\w+)", str(problem.reference_program))}
     for block in () if tree is None else ast.walk(tree):
         if isinstance(block, ast.Module | ast.FunctionDef):
             for previous, statement in pairwise([ast.Pass(), *block.body]):

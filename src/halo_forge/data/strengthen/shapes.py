@@ -35,6 +35,11 @@ def _row_lengths(items: Sequence[Any]) -> set[int]:
     return {len(item) for item in items if isinstance(item, list | tuple)}
 
 
+def _has_distinct_field(items: Sequence[Any], index: int) -> bool:
+    values = [repr(item[index]) for item in items if isinstance(item, tuple) and len(item) == 2]
+    return len(set(values)) == len(values)
+
+
 _OF_NUMBERS: tuple[Condition, ...] = (
     lambda number: number >= 0,
     lambda number: number > 0,
@@ -58,6 +63,8 @@ _OF_LISTS: tuple[Condition, ...] = (
     lambda items: _is_ordered(list(items), operator.le),
     lambda items: _is_ordered(list(items), operator.ge),
     lambda items: len(set(map(repr, items))) == len(items),
+    lambda items: _has_distinct_field(items, 0),
+    lambda items: _has_distinct_field(items, 1),  # such as the values of a dict
     lambda items: len(_row_lengths(items)) <= 1,
     lambda items: _row_lengths(items) <= {len(items)},
 )
