@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -157,6 +158,7 @@ def test_transformers_keeps_every_tensor_on_the_device_and_sizes_its_slots_by_it
     """Torch's device ``meta`` calculates nothing, but refuses to mix its tensors with those of the CPU."""
     from halo_forge.models.directories import resolve
     from halo_forge.models.token_choice import apply_penalties
+    from halo_forge.models.transformers import engine as torch_engine
     from halo_forge.models.transformers.engine import TransformersEngine, _TorchDecoder
     from halo_forge.models.transformers.load import load
     from halo_forge.models.transformers.slots import TorchSlots, prefill
@@ -174,5 +176,7 @@ def test_transformers_keeps_every_tensor_on_the_device_and_sizes_its_slots_by_it
     assert (logits.device.type, len(logits)) == ("meta", 1)
 
     on_gpu = SimpleNamespace(device=SimpleNamespace(type="cuda"), config=model.config, forward=model.forward)
-    tokens = GIBIBYTE // 4 // prompt.slot_bytes(1) // 20  # a quarter of the free memory has room for 20 of these
-    assert _TorchDecoder(on_gpu, tokens, None).slots(prompt).count == 16
+    # With 20 typical sequences' worth of memory, a high token limit costs no slots.
+    free = 20 * prompt.slot_bytes(torch_engine._TYPICAL_LENGTH) / torch_engine._KV_FRACTION["cuda"]
+    with mock.patch.object(torch_engine, "usable_memory", return_value=free):
+        assert _TorchDecoder(on_gpu, 100_000, None).slots(prompt).count == 16

@@ -82,7 +82,7 @@ def test_a_program_solves_a_task_and_every_view_shows_its_episode(halo: CommandL
     sample, result, last = samples(halo)["a"], halo.json("r.json"), server.asked[-1]
     assert (sample["outcome"], sample["episode"]["ending"]) == ("accepted", "finished")
     assert (sample["episode"]["system"], outputs(sample)[0][:9]) == ("You have 40000 tokens.", "def twice")
-    assert (last.body["temperature"], last.body["max_tokens"], len(last.body["tools"])) == (0.3, 4096, 1)
+    assert (last.body["temperature"], last.body["max_tokens"], len(last.body["tools"])) == (0.3, 36_864, 1)
     assert "x-own" not in last.headers
     jsonschema.validate(result, schema())
     assert (result["run"]["model"]["name"], result["run"]["sampling"]["agent"]["program"]) == ("tiny in coder", "coder")

@@ -38,7 +38,7 @@ from halo_forge.problems.fields import (
 from halo_forge.problems.gaps import prefix_as_prompt, with_suffix
 from halo_forge.types import JSONObject, Language, Problem, SampleForm
 from halo_forge.types.languages import NAMES
-from halo_forge.verifiers.languages.c import CPP_HEADERS, missing_headers
+from halo_forge.verifiers.joining.includes import CPP_HEADERS, missing_headers
 
 NAME = "humaneval"
 _REPEATED_KEYS = ("docstring", "example_test", "import", "text")  # in HumanEval-X, these repeat parts of the prompt

@@ -35,7 +35,7 @@ from halo_forge.rewards.opened_thinking import add_opening_thinking_tag
 from halo_forge.rewards.queries import answer_of
 from halo_forge.rewards.settings import RewardSettings
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
-from halo_forge.verifiers.python.two_passes import is_unconfirmed
+from halo_forge.verifiers.python.suites import is_unconfirmed
 
 __all__ = ["answer_of", "async_code_reward", "code_reward", "compute_score", "custom_rm", "problem_of", "reward_func"]
 

@@ -15,7 +15,6 @@ from typing import Any
 from halo_forge.models.base import SamplingSettings
 from halo_forge.solvers.naming import name_hint
 from halo_forge.solvers.prompts import prompt_for
-from halo_forge.tasks.project.task import visible_files
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
 from halo_forge.types.project import Tree
@@ -48,22 +47,11 @@ def prompt_digest(problem: Problem, settings: SamplingSettings, *, is_agent: boo
     """A digest of what a model is asked. It lacks the seed, so answers stay valid when a test is corrected."""
     if is_agent:
         task = kind_of(problem).describe(problem) + name_hint(problem, settings)
-        return _digest(task, _workspace(problem), problem.sampling)
+        return _digest(task, problem.work and problem.work.visible(), problem.sampling)
 
     prompt = prompt_for(problem, settings)  # both of its forms count, because a server chooses one only when asked
     messages = [(message.role, message.content) for message in prompt.messages]
     return _digest(messages, prompt.text, prompt.chat_stop, prompt.completion_stop, prompt.sampling)
-
-
-def _workspace(problem: Problem) -> object:
-    """What identifies the files that an agent finds."""
-    if (instance := problem.instance) is not None:
-        return instance.repository, instance.commit
-    if (project := problem.project) is None:
-        return problem.own_work and problem.own_work.identity()
-    if project.commit is not None or problem.blank is not None:  # a repository is too large to filter for each problem
-        return project.tree, project.files, project.shown, project.hidden
-    return visible_files(project)
 
 
 def _digest(*values: object) -> str:

@@ -122,6 +122,9 @@ class Instance(Work):
     def identity(self) -> dict[str, object]:
         return {name: value for name, value in asdict(self).items() if name != "gold" and value}
 
+    def visible(self) -> object:
+        return self.repository, self.commit
+
     def stored(self) -> StoredWork:
         return StoredWork(self.gold or None, tests=self.test_patch or None, tests_to_fix=self.fail_to_pass)
 
@@ -258,6 +261,11 @@ class Project(Work):
         commit = {} if self.commit is None else {"commit": self.commit.identity(), "reference": dict(self.reference)}
         return {"tree": self.tree.digest, "files": dict(self.files), **commands, **dependencies, **hidden, **commit}
 
+    def visible(self) -> object:
+        if self.commit is not None:  # a repository is too large to filter for each problem
+            return self.tree.digest, dict(self.files), self.hidden
+        return {path: self.text(path) for path in self.paths() if self.is_visible(path)}
+
     def stored(self) -> StoredWork:
         changed = tuple(path for path, text in self.reference.items() if text != self.text(path))
         patch = "".join(f"{line}\n" for path in changed for line in self._patch_lines(path))
@@ -316,6 +324,9 @@ class RepositoryFunction(Work):
 
     def identity(self) -> dict[str, object]:
         return self.project.identity()  # `Problem.hash` adds `blank` under a separate key
+
+    def visible(self) -> object:
+        return self.project.tree.digest, dict(self.project.files), self.project.shown, self.project.hidden
 
     def stored(self) -> StoredWork:
         return StoredWork(reference_files=self.project.editable, original=self.blank.original)

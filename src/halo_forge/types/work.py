@@ -57,6 +57,10 @@ class Work(Protocol):
     def identity(self) -> Mapping[str, object]:
         """Everything that affects a verdict or an episode, as JSON for `halo_forge.types.Problem.hash`."""
 
+    def visible(self) -> object:
+        """What identifies the files that an agent finds, as JSON. Stored episodes stay valid while it is the same."""
+        return self.identity()
+
     def stored(self) -> StoredWork:
         """The data that a run stores for reports."""
         return StoredWork()

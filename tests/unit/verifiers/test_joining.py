@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from halo_forge.errors import JudgeError
-from halo_forge.verifiers.joining import ProgramParts, rename_duplicates
+from halo_forge.verifiers.joining import ProgramParts, includes, rename_duplicates
 from halo_forge.verifiers.joining.braces import C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST, Lexer
 from halo_forge.verifiers.joining.declarations import declarations
-from halo_forge.verifiers.languages import c, go, java, rust
+from halo_forge.verifiers.languages import go, java, rust
 
 MARKER = "a" * 32
 
@@ -96,11 +96,11 @@ def test_a_crate_that_the_tests_need_is_not_the_answers_fault() -> None:
 
 
 def test_headers_are_added_only_where_they_are_missing() -> None:
-    headers = c.CPP_HEADERS
-    assert c.missing_headers("sort(a);", "", headers) == "#include <algorithm>\n"
-    assert c.missing_headers("sort(a);", "#include <algorithm>\n", headers) == ""
-    assert c.missing_headers("sort(a);", "#include<bits/stdc++.h>\n", headers) == ""
-    assert c.missing_headers("// sort(a);", "", headers) == ""
+    headers = includes.CPP_HEADERS
+    assert includes.missing_headers("sort(a);", "", headers) == "#include <algorithm>\n"
+    assert includes.missing_headers("sort(a);", "#include <algorithm>\n", headers) == ""
+    assert includes.missing_headers("sort(a);", "#include<bits/stdc++.h>\n", headers) == ""
+    assert includes.missing_headers("// sort(a);", "", headers) == ""
 
 
 @pytest.mark.parametrize("lexer", [C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST])

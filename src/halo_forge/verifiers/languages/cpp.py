@@ -6,6 +6,7 @@ from functools import partial
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests
+from halo_forge.verifiers.joining.includes import CPP_HEADERS
 from halo_forge.verifiers.languages import c
 from halo_forge.verifiers.languages.c_flags import with_flags
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
@@ -27,7 +28,7 @@ GCC = CompiledLanguage(
     warm=c.fast_linking("{g++}", "int main() { try { throw 1; } catch (int) { return 0; } }\n"),
     self_test='#include <iostream>\nint main() { std::cout << "ready\\n"; }\n',
     tests=JoinedTests(
-        partial(c.join, headers=c.CPP_HEADERS, source_name="main.cpp"), c.FAILED_ASSERTION, empty=c.NO_TESTS
+        partial(c.join, headers=CPP_HEADERS, source_name="main.cpp"), c.FAILED_ASSERTION, empty=c.NO_TESTS
     ),
 )
 _CLANG = Tool("clang++", "apt install clang")

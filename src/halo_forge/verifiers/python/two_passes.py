@@ -46,11 +46,6 @@ def judge_in_two_passes(problem: Problem, code: str, judge: Callable[[Problem], 
     return _with_confirmed_credit(unconfirmed, apart)
 
 
-def is_unconfirmed(verdict: Verdict) -> bool:
-    """Whether an answer has no verdict because it passed in only one process."""
-    return verdict.score is None and verdict.detail.startswith(NEEDS_ONE_PROCESS)
-
-
 def _seems_forged(problem: Problem, code: str, apart: SuiteRun) -> bool:
     """Whether the answer is an obvious forgery, which must not escape its reward of 0."""
     return bool(apart.report.get("met_wildcard")) or is_new(INSPECTS_PROCESS, problem, code)
