@@ -188,6 +188,9 @@ def test_categories(browser: Any, hostile: Path) -> None:
 def test_a_problem_and_its_neighbours(browser: Any, folder: Path) -> None:
     page = Watched.opened(browser, folder / "two.html")
     tab = page.tab
+    expect(tab.get_by_role("button", name="HumanEval/3", exact=True)).to_be_visible()
+    expect(tab.get_by_role("button", name="HumanEval/1", exact=True)).to_have_count(0)  # the results agree on it
+    tab.locator("#order-filter").select_option("given")
     tab.get_by_role("button", name="HumanEval/1", exact=True).click()
     dialog = tab.locator("dialog")
     expect(dialog.locator(".column")).to_have_count(2)
@@ -223,7 +226,7 @@ def test_without_a_mouse(browser: Any, folder: Path) -> None:
     assert str(focused.get_attribute("aria-label")).startswith("base, sample 1: ")
     tab.keyboard.press("ArrowRight")
     tab.keyboard.press("ArrowDown")
-    assert focused.get_attribute("data-role") == "cell-1-0-1"  # the same result's cell of the next problem
+    assert focused.get_attribute("data-role") == "cell-3-0-1"  # the same result's cell of the next listed problem
     tab.keyboard.press("ArrowLeft")
     tab.keyboard.press("ArrowUp")
     tab.keyboard.press("ArrowRight")
@@ -340,6 +343,7 @@ def test_a_loss_on_two_benchmarks_and_the_way_to_its_samples(browser: Any, tmp_p
     tab.get_by_role("link", name="Samples", exact=True).click()
     expect(tab.locator("#h-samples")).to_be_in_viewport()
     tab.get_by_label("Category").select_option("two")
+    tab.locator("#order-filter").select_option("given")
     tab.get_by_role("button", name="two: HumanEval/0", exact=True).click()
     expect(tab.locator("dialog")).to_contain_text("has_close_elements")
     page.check()

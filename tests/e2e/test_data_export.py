@@ -22,13 +22,14 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.benchmarks import DATA_SETS
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.problems.rows import read_row, row_of
+from halo_forge.results.verdicts import VerdictDigest
 from halo_forge.rewards import code_reward, compute_score
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.samples import open_index
 from halo_forge.training.exporting.sources import load_sources
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import write_rows
-from halo_forge.types import Case, Limits
+from halo_forge.types import Case, Limits, Outcome
 from support.agents import FIX, call, project, said, scripted
 from support.loopback_hub import hub_with
 from support.serving import serving
@@ -205,6 +206,9 @@ def test_a_copy_of_a_cycle_exports_all_rounds_of_a_problem_whose_first_has_no_ve
     first.update(outcome="judge_error", passed=False, compiled=None)
     halo.write("copy/samples.samples.jsonl", *stored)
     del result["problems"]["neg"]
+    digest = VerdictDigest()
+    digest.add(("add", 0), Outcome.ACCEPTED)
+    result["verdict_digests"] = [str(digest)]
     halo.write("copy/samples.json", result | {"unscored": 1, "total": 1, "passed": 1, "solved": 1})
     assert exported(halo, "sft.jsonl", "copy")["kept"] == {"accepted": 2}
 

@@ -94,7 +94,7 @@ def test_later_tries_are_counted_apart_from_the_first(ready: CommandLine) -> Non
     counted = {n: (one["samples"], one["passed"], one["prompt_tokens"]) for n, one in thrice["later_tries"].items()}
     assert counted == {"2": (6, 3, 4 * 200 + 2 * 100), "3": (3, 1, 300 + 2 * 100)}
     assert thrice["problems"]["p2"]["tries"] == {"2": {"n": 2, "c": 1}, "3": {"n": 1, "c": 1}}
-    same = once.keys() - {"intervals", "problems", "run"}
+    same = once.keys() - {"intervals", "problems", "run", "verdict_digests"}
     assert {key: thrice[key] for key in same} == {key: once[key] for key in same}
 
 

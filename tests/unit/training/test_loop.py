@@ -438,12 +438,12 @@ def test_a_refusal_calls_continue_by_its_option(tmp_path: Path) -> None:
 def test_the_base_model_may_move_but_not_change(tmp_path: Path, file: str) -> None:
     base, place = tmp_path / "base", RunPaths(tmp_path)
     base.mkdir()
-    (base / "model.safetensors").write_text("weights")
+    (base / "model.safetensors").write_bytes((8).to_bytes(8, "little") + b"{}".ljust(8))  # valid, without tensors
     (base / "config.json").write_text("{}")
     claim(place, replace(PLAN, base=base))
     check_resumable(place, replace(PLAN, base=shutil.copytree(base, tmp_path / "moved")), knows_base=True)
 
-    (base / file).write_text('{"other": 1}')
+    (base / file).write_bytes((base / file).read_bytes() + b" ")
     with pytest.raises(StoreError, match="base_content"):
         check_resumable(place, replace(PLAN, base=base), knows_base=True)
 
