@@ -208,7 +208,7 @@ def test_a_copy_of_a_cycle_exports_all_rounds_of_a_problem_whose_first_has_no_ve
     del result["problems"]["neg"]
     digest = VerdictDigest()
     digest.add(("add", 0), Outcome.ACCEPTED)
-    result["verdict_digests"] = [str(digest)]
+    result |= {"verdict_digests": [str(digest)], "samples": {"total": 1, "compiled": 1, "passed": 1}}
     halo.write("copy/samples.json", result | {"unscored": 1, "total": 1, "passed": 1, "solved": 1})
     assert exported(halo, "sft.jsonl", "copy")["kept"] == {"accepted": 2}
 
