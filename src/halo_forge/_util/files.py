@@ -80,7 +80,7 @@ ByteStream = io.BufferedIOBase | _Utf16Reader  # an open file, compressed or not
 
 _EXTENSION = re.compile(r"(\.(jsonl|ndjson|json|csv|tsv|xlsx|parquet|arrow))?(\.gz)?$", re.IGNORECASE)
 _CSV_EXTENSION = re.compile(r"\.(csv|tsv)(\.gz)?$", re.IGNORECASE)
-_RUN_SUFFIX = re.compile(r"(\.run)?\.json$|\.(samples|generated|steps|pending|problems|hardware|trackers)\.jsonl$")
+_RUN_SUFFIX = re.compile(r"(\.run)?\.json$|\.(samples|generated|steps|cut|pending|problems|hardware|trackers)\.jsonl$")
 
 
 def stem(path: str) -> str:
