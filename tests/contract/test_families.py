@@ -10,10 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.models.transformers.engine import TransformersEngine
-from halo_forge.solvers.prompts import prompt_for
-from halo_forge.types import SamplingOverrides
-
 pytest.importorskip("trl", reason="training is not installed (trl)")
 
 import peft
@@ -29,13 +25,15 @@ from halo_forge.models.gguf_export.convert import check_writer, write_gguf
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.prompt_style import choice_from_metadata, record_style
 from halo_forge.models.registry import EngineRequest, find_model, open_engine
+from halo_forge.models.transformers.engine import TransformersEngine
+from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.training.enums import Layers
 from halo_forge.training.examples import from_teacher, load_tokenizer, write_examples
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, Job, TrainFigures, TrainSettings, check_figures
 from halo_forge.training.trainer import lora_trainer
 from halo_forge.training.trainer.layers import with_new_adapter
-from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
+from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SamplingOverrides
 from support.converter import llama_cpp_folder
 from support.families import FAMILIES, write_family
 

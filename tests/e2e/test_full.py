@@ -474,9 +474,11 @@ def test_cycles_that_kept_only_their_adapters_are_models_and_stages(shared: Comm
 
 
 @TRAINABLE
-def test_a_model_that_only_generate_can_sample_gets_a_plan(shared: CommandLine, model_directory: Path) -> None:
+def test_a_model_that_needs_generate_is_sampled_for_training(shared: CommandLine, model_directory: Path) -> None:
     from support.families import write_family
 
     write_family("Nemotron 3", model_directory, shared.directory / "mamba")
-    answer = shared("raft", "train", "-m", "mamba", "-p", "train.jsonl", *QUICK, "-o", "planned", "--dry-run")
-    assert answer.status == 0, answer.err
+    answer = shared("raft", "train", "-m", "mamba", "-p", "train.jsonl", *QUICK, "-o", "sampled")
+    assert "this model runs through transformers' generate()" in answer.err
+    # Its weights are random, so no answer ends.
+    assert (answer.status, "48 of 48 samples were cut at a limit" in answer.err) == (3, True)

@@ -157,7 +157,9 @@ def test_a_completion_becomes_a_whole_program(language: Language, prompt: str, c
     [
         ("    return 1;\n  }\n}\n", "    return 1;\n  }\n}"),
         ("    return 1;\n  }\n", "    return 1;\n  }\n}"),
-        ("    return 1;\n", "    return 1;"),  # it did not compile, and must not look right
+        ("    return 1;\n", "    return 1;\n}\n}"),  # the judge closes a whole body too
+        ("    int one = 1;\n", "    int one = 1;"),  # these did not compile, and must not look right
+        ("    if (true) { return 1;\n", "    if (true) { return 1;"),
     ],
 )
 def test_a_method_whose_tests_have_their_own_class_gets_the_end_of_its_class(completion: str, ending: str) -> None:
