@@ -214,5 +214,5 @@ def test_a_training_lists_its_phases(halo: CommandLine, tmp_path_factory: pytest
     assert [run["title"] for run in (dev, *others)] == [*sampled, "baseline: greedy", "final: greedy", "sham: greedy"]
     assert sum(run["samples"] for run in plan["runs"]) <= 1200
     assert (baseline["samples"], baseline["downloads"][0]["what"]) == (16 * 4, "model smollm2-135m")
-    assert plan["cost"] == pytest.approx(taught["completion_tokens"] * 10 / 1e6)
+    assert plan["cost"] == pytest.approx(taught["samples"] * 36_864 * 10 / 1e6)
     assert not any("--max-tokens" in warning for run in plan["runs"] for warning in run["warnings"])

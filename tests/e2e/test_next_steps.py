@@ -54,7 +54,7 @@ def test_thinking_that_was_cut_gets_more_room(halo: CommandLine) -> None:
     commands = hints(halo(*RUN, "--samples", "1", "--k", "1", "--output", "x.json"))
     assert list(commands) == ["finish the answers that were cut", "look at every sample"]
     assert halo.shell(commands["finish the answers that were cut"]).status == 0
-    assert halo.json("x.json")["run"]["sampling"]["think_budget"] > 32_768
+    assert halo.json("x.json")["run"]["sampling"]["think_budget"] == 73_728
 
 
 def test_the_demo_leads_to_a_real_benchmark(halo: CommandLine) -> None:

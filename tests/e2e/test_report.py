@@ -110,7 +110,7 @@ def test_samples_of_another_result_are_said(scored: CommandLine) -> None:
     samples = scored.directory / "x.samples.jsonl"
     samples.write_text("".join(samples.read_text().splitlines(keepends=True)[:-1]))
     scored("benchmark", "report", "x.json", "--html", "x.html")
-    words = "The samples do not belong to this result: it counts"
+    words = "The samples do not belong to this result: it counts 12 verdicts in x.samples.jsonl, which has 11."
     assert words in text_of(scored, "x.html")
     assert words not in text_of(scored, "reports/score.html")
 

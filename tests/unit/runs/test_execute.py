@@ -10,7 +10,6 @@ from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import ANY
 
 import pytest
 
@@ -119,11 +118,15 @@ def test_the_result_and_the_identity_record_the_settings() -> None:
     }
     assert (settings["sampling"]["seed"], list(settings["tools"])) == (3, ["bash"])
     assert list(settings["sandbox"]) == ["tier", "description"]
+    digests = {  # if these change, stored runs no longer resume
+        "asked": {"a": "5f04f563d273b5db", "b": "f213511d88cd7ae1"},
+        "judged": {"a": "744ad188809cba00", "b": "d7e81f58ae7157ae"},
+    }
     assert read_json("r.run.json") == shared | {
         "format": FORMAT,
         "model": model,
         "sandbox": {"tier": settings["sandbox"]["tier"]},
-        "problems": {"name": "p", **problem_hashes(problems), "asked": ANY, "judged": ANY},
+        "problems": {"name": "p", **problem_hashes(problems), **digests},
     }
 
 
