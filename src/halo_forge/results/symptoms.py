@@ -159,7 +159,7 @@ class Symptoms:
 
     def _add_only_reasoning(self, sample: Sample) -> None:
         self.cut[sample.problem_id] += sample.finish_reason is FinishReason.LENGTH
-        if _is_cut_before_limit(sample):
+        if sample.is_cut_before_limit:
             self.only_reasoning_in_full_context += 1
         else:
             self.only_reasoning.add(sample)
@@ -176,7 +176,7 @@ class Symptoms:
             self.filtered.add(sample)
         elif may_need_package and (match := _MISSING_MODULE.search(_NEW_TRACEBACK.split(verdict.detail)[-1])):
             self.missing_modules[match[1] or match[2]].add(sample)
-        elif _is_cut_before_limit(sample):  # it is among the `anomalies`, and a higher token limit would not help
+        elif sample.is_cut_before_limit:  # it is among the `anomalies`, and a higher token limit would not help
             self.cut[problem.id] += fault is None and is_code_cut(problem, sample, verdict)
         elif fault is not None:
             self.answer_faults[fault].add(sample)
@@ -189,10 +189,6 @@ class Symptoms:
             self.no_main.add(sample)
         elif is_compile_error and with_answer_language(problem, sample).language is Language.CSHARP:
             self.csharp_errors.add(sample)
-
-
-def _is_cut_before_limit(sample: Sample) -> bool:
-    return not {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP}.isdisjoint(sample.anomalies or ())
 
 
 def _has_crashed(problem: Problem, verdict: Verdict) -> bool:

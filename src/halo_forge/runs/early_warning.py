@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from halo_forge.types import Anomaly, FinishReason, Sample
+from halo_forge.types import FinishReason, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.thinking import advised_budget, has_unfinished_thinking
 
@@ -41,7 +41,7 @@ def warn_on_truncated_thinking(
 
 
 def _is_truncated_while_thinking(sample: Sample) -> bool:
-    if {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP}.intersection(sample.anomalies or ()):
+    if sample.is_cut_before_limit:
         return False  # a higher token limit would not help
     only_thought = has_unfinished_thinking(sample.text) or bool(sample.reasoning and not sample.text.strip())
     return only_thought and sample.finish_reason is FinishReason.LENGTH

@@ -24,9 +24,7 @@ from halo_forge.models.base import (
     runs_on_this_cpu,
 )
 from halo_forge.models.prompt_style import prompt_choice
-from halo_forge.models.registry import (
-    with_fallback,
-)
+from halo_forge.models.registry import with_fallback
 from halo_forge.problems import ProblemSet
 from halo_forge.report.plan_text import format_episodes
 from halo_forge.results.answer_faults import has_completion_prompts

@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from halo_forge.models.base import (
-    Engine,
-    Sampler,
-    capabilities,
-)
+from halo_forge.models.base import Engine, Sampler, capabilities
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import prompt_choice
 from halo_forge.problems import ProblemSet
@@ -19,9 +15,7 @@ from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import plan_episodes
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.planning import Workload
-from halo_forge.runs.resume import (
-    started_run,
-)
+from halo_forge.runs.resume import started_run
 from halo_forge.runs.token_limit import HigherLimit
 from halo_forge.store import RunStore
 from halo_forge.store.files import store_errors
@@ -88,6 +82,6 @@ class Planner:
             yield from (one.sample for one in stored_samples(files, is_refused))
         if step_limit.raises_limit(stored, spec):
             yield from (one.sample for one in stored_samples(files, step_limit.ended_at_limit))
-        if rise := HigherLimit.between(stored, self.request.settings(), problems.problems):
-            rise = replace(rise, closes_thinking=self.engine is not None and capabilities(self.engine).closes_thinking)
+        closes = self.engine is not None and capabilities(self.engine).closes_thinking
+        if rise := HigherLimit.between(stored, self.request.settings(), problems.problems, closes_thinking=closes):
             yield from (one.sample for one in stored_samples(files, lambda sample: rise.start_of(sample) is not None))

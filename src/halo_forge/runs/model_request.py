@@ -11,18 +11,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.errors import ModelError, UserError, pluralise
-from halo_forge.models.base import (
-    SamplingSettings,
-)
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.function import FUNCTION_OWNED_SETTINGS
 from halo_forge.models.messages import as_object
-from halo_forge.models.registry import (
-    ENGINES,
-    EngineRequest,
-    ModelSource,
-    check_request,
-    find_model,
-)
+from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request, find_model
 from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.results.token_limits import MAX_TOKENS_GIVEN

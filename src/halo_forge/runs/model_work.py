@@ -12,11 +12,7 @@ from functools import partial
 
 from halo_forge._util.privacy import without_home
 from halo_forge.models.adapter_caveats import adapter_caveats
-from halo_forge.models.base import (
-    Sampler,
-    ServesWeights,
-    capabilities,
-)
+from halo_forge.models.base import Sampler, ServesWeights, capabilities
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import identity, reuse
 from halo_forge.runs.dependencies import mark_unjudgeable

@@ -12,23 +12,14 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from halo_forge.models import fim, gguf
-from halo_forge.models.base import (
-    GGUF_ENGINES,
-    Engine,
-    Sampler,
-)
+from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler
 from halo_forge.models.defaults import describe_sampling, with_model_sampling
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.function import FunctionEngine
 from halo_forge.models.messages import as_object
 from halo_forge.models.preview import users_files
 from halo_forge.models.prompt_style import prompt_choice, with_name_warning
-from halo_forge.models.registry import (
-    EngineRequest,
-    ModelSource,
-    fallback,
-    open_engine,
-)
+from halo_forge.models.registry import EngineRequest, ModelSource, fallback, open_engine
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.runs import identity, opening_notes
 from halo_forge.runs.inputs import download_model

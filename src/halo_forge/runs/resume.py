@@ -132,8 +132,9 @@ class Resumption:
         self.renamed: Mapping[str, str] = {} if self.earlier is None else self.earlier.renamed
         self.corrects_problems = self.earlier is not None and self.earlier.are_corrected
         self.rejudges = spec.rejudge or self.corrects_problems
-        rise = HigherLimit.between(self.stored, identity, problems.problems)
-        self.higher_limit = rise and replace(rise, closes_thinking=closes_thinking)
+        self.higher_limit = HigherLimit.between(
+            self.stored, identity, problems.problems, closes_thinking=closes_thinking
+        )
 
     def _continues(self, sample: Sample) -> bool:
         if self.higher_limit is None:

@@ -38,13 +38,17 @@ class HigherLimit:
     closes_thinking: bool = False
 
     @classmethod
-    def between(cls, stored: JSONObject, requested: JSONObject, problems: Iterable[Problem]) -> HigherLimit | None:
+    def between(
+        cls, stored: JSONObject, requested: JSONObject, problems: Iterable[Problem], *, closes_thinking: bool
+    ) -> HigherLimit | None:
         """The rise between the settings of two runs, if there is one. An episode can't be continued within a reply."""
         old, new = TokenLimits.of(stored), TokenLimits.of(requested)
         if old is None or new is None or "agent" in stored["sampling"]:
             return None
         is_higher = new.max_tokens > old.max_tokens or new.total >= old.total
-        return cls(old, new, {problem.id: problem for problem in problems}) if is_higher and new != old else None
+        if not is_higher or new == old:
+            return None
+        return cls(old, new, {problem.id: problem for problem in problems}, closes_thinking)
 
     def start_of(self, sample: Sample) -> Sample | None:
         """The part of a stored sample from which it continues; ``None`` if the sample stays as it is."""

@@ -111,6 +111,11 @@ class Sample(HasUsage):
         """Whether the model thought before this answer, or instead of one."""
         return bool(self.reasoning or self.think_tokens) or thinks(self.text) or THINK.end in self.text
 
+    @property
+    def is_cut_before_limit(self) -> bool:
+        """Whether the context or a server's cap ended this answer, so that a higher token limit would not help."""
+        return not {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP}.isdisjoint(self.anomalies or ())
+
 
 SampleKey = tuple[str, int]
 

@@ -6,21 +6,19 @@ import hashlib
 import json
 import threading
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge._util.threads import periodically
 from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
-from halo_forge.errors import stop_if_cancelled
+from halo_forge.data.parallel import for_each_problem
 from halo_forge.runs.digests import verdict_digest
 from halo_forge.runs.judging import Judging
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, encode_line, intact_lines
 from halo_forge.store.ownership import Inputs, Output, declare, free_backup_path, lines_with
 from halo_forge.types import Problem
-from halo_forge.types.events import REDRAW_S, Counted, Listener, Note
+from halo_forge.types.events import Counted, Listener, Note
 from halo_forge.version import JUDGE_REVISION, __version__
 
 
@@ -106,23 +104,23 @@ def audit_set(
             detail = ", ".join([f"{flawed_count} with a finding", *judging.tasks.activities()])
             listener(Counted("audited", len(audits_by_id), len(problems), detail))
 
-        if audits_by_id:
-            done = f"{len(audits_by_id)} of {len(problems)} problems are audited already"
-            listener(Note(f"resuming: {done}; --fresh audits them again"))
-        show_progress()  # from the main thread, so that the view redirects other output
-        stack.enter_context(periodically(REDRAW_S, show_progress))
-        pool = ThreadPoolExecutor(judging.workers)
-        stack.callback(pool.shutdown, cancel_futures=True)
-        pending = [problem for problem in problems if problem.id not in audits_by_id]
-        for future in as_completed([pool.submit(auditor.audit, problem) for problem in pending]):
-            audit = future.result()
-            stop_if_cancelled(cancel)
+        def keep(audit: ProblemAudit) -> None:
+            nonlocal flawed_count
             audit.key = keys[audit.id]
             audit.ids_extension = None if files is None else files.ids.suffix
             audits_by_id[audit.id] = audit
             flawed_count += bool(audit.findings)
             if journal is not None:
                 journal.append(_encode(audit))
+
+        if audits_by_id:
+            done = f"{len(audits_by_id)} of {len(problems)} problems are audited already"
+            listener(Note(f"resuming: {done}; --fresh audits them again"))
+        pending = [problem for problem in problems if problem.id not in audits_by_id]
+        for_each_problem(
+            pending, auditor.audit, keep=keep, show_progress=show_progress, workers=judging.workers, cancel=cancel
+        )
+
         audits = [audits_by_id[problem.id] for problem in problems]
         if files is not None:
             # Keep the stored audits of problems outside the current selection, such as those beyond --limit.

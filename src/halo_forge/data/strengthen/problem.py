@@ -64,9 +64,11 @@ class Strengthener:
         """`answers` are distinct whole programs that pass the given tests."""
         found = Strengthened(id=problem.id)
         try:
-            calls = _calls_of(problem)
+            _check_suitable(problem)
+            reference = whole_program(problem)
+            calls = CALLS[problem.language](replace(problem, solution=reference, solution_form=SampleForm.PROGRAM))
             inputs = varied_inputs(calls.inputs, INPUTS_PER_TEST * self.tests, f"{self.seed} {problem.id}")
-            expected = self.results(problem, calls, whole_program(problem), inputs)
+            expected = self.results(problem, calls, reference, inputs)
             cases = most_varied([(inputs[number], value) for number, value in expected.items()], self.tests)
             if all(value is None for _, value in cases):  # such as a function that changes its argument
                 raise Unsuitable("its reference gives no usable result for new inputs")
@@ -135,7 +137,7 @@ def most_varied(cases: Sequence[tuple[Arguments, Any]], count: int) -> list[tupl
     return [cases[number] for number in sorted(order[:count])]
 
 
-def _calls_of(problem: Problem) -> Calls:
+def _check_suitable(problem: Problem) -> None:
     if problem.fault is not None:
         raise Unsuitable("its tests cannot be read or run")
     if problem.language not in CALLS:
@@ -144,7 +146,6 @@ def _calls_of(problem: Problem) -> Calls:
         raise Unsuitable("it has no tests that call a function")
     if problem.solution is None:
         raise Unsuitable("it has no reference (the key 'solution')")
-    return CALLS[problem.language](replace(problem, solution=whole_program(problem), solution_form=SampleForm.PROGRAM))
 
 
 def whole_program(problem: Problem, sample: Sample | None = None) -> str:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
+from halo_forge._util import python_syntax
 from halo_forge._util.scripts import source_file
 from halo_forge.data.strengthen.calls import DEFAULT_TOLERANCE, NO_CALLS, Unsuitable, allowed_error
 from halo_forge.data.strengthen.inputs import MAX_LITERAL_CHARS
@@ -119,7 +120,7 @@ def _value(node: ast.expr) -> Any:
     constants = (part.value for part in ast.walk(node) if isinstance(part, ast.Constant))
     if any(isinstance(constant, bytes) or constant == math.inf for constant in constants):
         raise ValueError("it cannot be varied")
-    return ast.literal_eval(node)
+    return python_syntax.literal_eval(node)
 
 
 def _compared(statement: ast.stmt) -> list[tuple[ast.expr, str | None]]:

@@ -7,17 +7,16 @@ import json
 import threading
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge._util.threads import periodically
 from halo_forge.answers.extract import program_digest
+from halo_forge.data.parallel import for_each_problem
 from halo_forge.data.strengthen.cpp import PROBE_FLAGS
 from halo_forge.data.strengthen.problem import CALLS, NOT_JUDGED, Strengthened, Strengthener, whole_program
 from halo_forge.data.strengthen.records import with_tests
-from halo_forge.errors import UserError, quote_path, stop_if_cancelled
+from halo_forge.errors import UserError, quote_path
 from halo_forge.problems import ProblemSet
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result, with_stored_ids
@@ -29,7 +28,7 @@ from halo_forge.store.lines import decode_line, encode_line, intact_lines
 from halo_forge.store.ownership import Inputs, Output, declare, lines_with
 from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject, Language, Problem
-from halo_forge.types.events import REDRAW_S, Counted, Listener, Note
+from halo_forge.types.events import Counted, Listener, Note
 from halo_forge.version import JUDGE_REVISION, __version__
 
 _MAX_ANSWERS = 5  # for each problem
@@ -116,15 +115,14 @@ def strengthen_set(
         def show_progress() -> None:
             listener(Counted("strengthened", len(done), len(problems), ""))
 
-        show_progress()  # from the main thread, so that the view redirects other output
-        stack.enter_context(periodically(REDRAW_S, show_progress))
-        pool = ThreadPoolExecutor(judging.workers)
-        stack.callback(pool.shutdown, cancel_futures=True)
-        for future in as_completed([pool.submit(strengthen, p) for p in problems if p.id not in done]):
-            found = future.result()
-            stop_if_cancelled(cancel)
+        def keep(found: Strengthened) -> None:
             journal.append(_encode(found))
             done[found.id] = found
+
+        pending = [problem for problem in problems if problem.id not in done]
+        for_each_problem(
+            pending, strengthen, keep=keep, show_progress=show_progress, workers=judging.workers, cancel=cancel
+        )
 
         ordered = [done[problem.id] for problem in problems]
         content = b"".join(encode_line(with_tests(records[one.id], one.tests)) for one in ordered)

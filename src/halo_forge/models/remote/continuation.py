@@ -15,6 +15,7 @@ from halo_forge.models.remote.reply import Choice
 from halo_forge.models.remote.requesting import Requester, before_stop
 from halo_forge.models.wire.chat import REASONING_CONTENT
 from halo_forge.types import Anomaly, FinishReason, PromptStyle, thinking
+from halo_forge.types.plan import total
 
 _log = logging.getLogger(__name__)
 
@@ -128,23 +129,19 @@ def _joined(written: Reply, thought: str, said: str, rest: Reply) -> Reply:
     think_tokens = written.think_tokens
     if not said:
         thought += more_thought.removeprefix(thought)  # some servers repeat the prefill
-        think_tokens = _sum(think_tokens, rest.think_tokens)
+        think_tokens = total([think_tokens, rest.think_tokens])
     said += more_said
     has_only_thought = bool(thought) and not said.strip()
     return replace(
         rest,
         text=_OPEN_THINKING + thought if has_only_thought else said,
         reasoning=None if has_only_thought else thought or None,
-        n_tokens=_sum(written.n_tokens, rest.n_tokens),
+        n_tokens=total([written.n_tokens, rest.n_tokens]),
         think_tokens=think_tokens,
         prompt_tokens=written.prompt_tokens,
         cached_tokens=written.cached_tokens,
         token_ids=(*written.token_ids, *rest.token_ids) if written.token_ids and rest.token_ids else None,
     )
-
-
-def _sum(first: int | None, second: int | None) -> int | None:
-    return None if first is None or second is None else first + second
 
 
 def _with_early_end(reply: Reply, prompt: Prompt) -> Reply:
