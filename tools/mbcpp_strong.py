@@ -5,17 +5,21 @@
 The first two files are MBXP's, and the third is that of MBPP+ v0.2.0. MBCPP's own references are often wrong, so the
 expected values come from Python: from MBPP+'s corrected solution, within its contract, or else from MBPP's. An input is
 dropped if C++ would differ: a value does not fit its declared type, or a negative number may be divided.
+mbcpp_strong.toml excludes further tests that a right answer could fail.
 """
 
 from __future__ import annotations
 
 import gzip
 import json
+import math
 import re
 import sys
+import tomllib
 from collections import Counter
 from contextlib import closing, suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from halo_forge.data.strengthen.calls import Unsuitable
@@ -23,6 +27,7 @@ from halo_forge.data.strengthen.cpp import CppCalls
 from halo_forge.data.strengthen.inputs import varied_inputs
 from halo_forge.data.strengthen.problem import INPUTS_PER_TEST, Strengthener, most_varied
 from halo_forge.data.strengthen.python import PythonCalls
+from halo_forge.data.strengthen.shapes import Arguments
 from halo_forge.problems import load_problems, mbxp
 from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm
@@ -31,6 +36,7 @@ from halo_forge.verifiers.verdict import judge
 
 TESTS, FEWEST_TESTS = 20, 5
 _MAX_INT = 2**31 // 128  # a right answer may have larger intermediate values
+REVIEW = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
 
 
 def as_type(value: Any, name: str) -> Any:
@@ -51,9 +57,21 @@ def as_type(value: Any, name: str) -> Any:
     raise ValueError(name)
 
 
-def _declared_types(problem: Problem) -> tuple[str, list[str]]:
+def _declared_types(problem: Problem) -> tuple[str, dict[str, str]]:
+    """The type of the result, and that of each parameter by its name."""
     result, _, parameters = problem.prompt.strip().splitlines()[-1].partition(f" {problem.entry_point}(")
-    return result, re.findall(r"(\w+(?:<.*?>)?) \w+(?:, |\))", parameters)
+    return result, {name: kind for kind, name in re.findall(r"(\w+(?:<.*?>)?) (\w+)(?:, |\))", parameters)}
+
+
+def _number(problem: Problem) -> str:
+    return problem.id.partition("/")[2]
+
+
+def _meets_condition(problem: Problem, arguments: Arguments, result: Any) -> bool:
+    _, parameters = _declared_types(problem)
+    names = {"Counter": Counter, "math": math, "re": re, "result": result}
+    names.update(zip(parameters, arguments, strict=True))
+    return bool(eval(REVIEW["conditions"].get(_number(problem), "True"), names))
 
 
 def _oracle(python: Problem, plus: JSONObject | None, strengthener: Strengthener) -> str:
@@ -71,6 +89,8 @@ def _oracle(python: Problem, plus: JSONObject | None, strengthener: Strengthener
 
 
 def generated_tests(cpp: Problem, python: Problem, plus: JSONObject | None, strengthener: Strengthener) -> str:
+    if _number(cpp) in REVIEW["left_out"]:
+        raise Unsuitable("its statement or its oracle is faulty")
     calls, oracle = PythonCalls(python), _oracle(python, plus, strengthener)
     inputs = varied_inputs(calls.inputs, INPUTS_PER_TEST * TESTS, cpp.id)
     if re.search("//|%", oracle):
@@ -80,15 +100,17 @@ def generated_tests(cpp: Problem, python: Problem, plus: JSONObject | None, stre
     cases = []
     for number, value in strengthener.results(python, calls, oracle, inputs).items():
         with suppress(ValueError):
-            arguments = tuple(as_type(*pair) for pair in zip(inputs[number], parameter_types, strict=True))
-            cases.append((arguments, as_type(value, result_type)))
+            arguments = tuple(as_type(*pair) for pair in zip(inputs[number], parameter_types.values(), strict=True))
+            expected = as_type(value, result_type)
+            if _meets_condition(cpp, inputs[number], value):
+                cases.append((arguments, expected))
     if len(cases) < FEWEST_TESTS:
-        raise Unsuitable("too few results fit C++")
+        raise Unsuitable("too few tests remain")
     return CppCalls(replace(cpp, solution="")).test_function(most_varied(cases, TESTS))
 
 
 def main(mbcpp: str, mbpp: str, mbpp_plus: str) -> None:
-    in_python = {problem.id.partition("/")[2]: problem for problem in load_problems(mbpp).problems}
+    in_python = {_number(problem): problem for problem in load_problems(mbpp).problems}
     with gzip.open(mbpp_plus) as lines:
         plus = {row["task_id"].partition("/")[2]: row for row in map(json.loads, lines)}
 
@@ -97,7 +119,7 @@ def main(mbcpp: str, mbpp: str, mbpp_plus: str) -> None:
         opened.prepare_once(Language.PYTHON)
         strengthener = Strengthener(opened.verifier, opened.verifier, TESTS, seed=0)
         for problem in load_problems(mbcpp).problems:
-            number = problem.id.partition("/")[2]
+            number = _number(problem)
             try:
                 tests[problem.id] = generated_tests(problem, in_python[number], plus.get(number), strengthener)
             except Unsuitable as reason:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import json
+import re
 from pathlib import Path
 
 import pytest
+from tools.mbcpp_strong import FEWEST_TESTS, REVIEW
 
 import halo_forge as hf
 from halo_forge.errors import ProblemFileError
@@ -59,6 +62,21 @@ def test_a_table_of_the_tests_values_is_found(answer: str, is_lookup: bool) -> N
     assert looks_up_tests(load_problems("mbcpp").problems[0], answer) is is_lookup
     assert copies_shown_tests(load_problems("mbcpp").problems[0], answer) is is_lookup
     assert not copies_shown_tests(load_problems("mbcpp:one-example").problems[0], answer)
+
+
+def test_the_strong_tests_follow_their_review() -> None:
+    tests = json.loads(gzip.decompress(mbxp.STRONG_TESTS.read_bytes()))
+    assert tests.keys().isdisjoint(f"MBCPP/{number}" for number in REVIEW["left_out"])
+
+    # MBPP's solution keeps some of the negative numbers that it should remove.
+    results = re.findall(r"\), \{(.*?)\}", tests["MBCPP/852"])
+    assert len(results) >= FEWEST_TESTS
+    assert "-" not in "".join(results)
+
+    # A binary search needs a sorted input, although one of the original ones is not.
+    inputs = [json.loads(f"[{items}]") for items in re.findall(r"vector<int>\{(.*?)\}", tests["MBCPP/733"])]
+    assert len(inputs) >= FEWEST_TESTS
+    assert inputs == [sorted(items) for items in inputs]
 
 
 def test_a_set_without_input_gets_a_warning() -> None:
