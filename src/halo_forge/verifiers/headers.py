@@ -73,7 +73,7 @@ class Headers:
     precompile: tuple[str, ...]
     fast_args: tuple[str, ...] = ()
     eager: int = 8
-    min_uses: int = 5
+    min_uses: int = 3
 
 
 @dataclass(frozen=True, slots=True)

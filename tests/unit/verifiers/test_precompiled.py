@@ -203,10 +203,10 @@ class TestHeaderCache:
 
     def test_after_the_first_few_only_what_comes_again(self) -> None:
         headers = self._headers()
-        for _ in range(4):
+        for _ in range(2):
             made = [number for number in range(20) if _look(headers, b"#include <a%d>\n" % number)]
             assert made == list(range(8))
-        assert _look(headers, b"#include <a19>\n") is not None  # the fifth time
+        assert _look(headers, b"#include <a19>\n") is not None  # the third time
 
     def test_a_second_run_builds_no_rare_headers(self) -> None:
         for headers in (self._headers(), self._headers()):
