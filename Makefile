@@ -90,10 +90,10 @@ site: | $(BIN)/pip
 		'mkdocs==1.6.*' 'mkdocs-material==9.*' markdown-it-py mdx-truly-sane-lists
 	$(VENV)/site/bin/python -m tools.manual.site
 
-# The README's picture, from the results of docs/guide/choose-a-quantisation.md.
-RESULTS ?= results/quants/composed
+# The README's picture. tools/manual/picture.py says where its results come from.
+RESULTS ?= results
 picture: $(VENV)/installed-dev
-	$(BIN)/python -m tools.manual.picture $(addprefix $(RESULTS)/coder-,Q8_0.json Q4_K_M.json Q2_K.json)
+	$(BIN)/python -m tools.manual.picture $(patsubst %,$(RESULTS)/%.json,Llama-3.1-8B Qwen2.5-7B Llama-3.3-70B Qwen2.5-32B)
 
 format: $(VENV)/installed-dev
 	$(BIN)/ruff check --fix
