@@ -45,7 +45,9 @@ def test_a_problem_is_sampled_until_it_has_enough(tmp_path: Path) -> None:
         figures = cycle_figures(result, [1, 8])
         assert [figures["pass_at_k"][k]["value"] for k in "18"] == [2 / 5, None]
         assert (figures["strict_pass_at_1"]["value"], figures["generated"], figures["never_solved"]) == (2 / 5, 15, 2)
-        samples.write_text("".join(samples.read_text().splitlines(keepends=True)[:7]))
+        # A round's verdicts are stored in the order in which they arrive.
+        in_order = sorted(samples.read_text().splitlines(keepends=True), key=lambda line: json.loads(line)["index"])
+        samples.write_text("".join(in_order[:7]))
 
     stored = json.loads(result.read_bytes())
     stored["outcomes"]["judge_error"] = 1  # a problem with unusable tests, which gets no stored sample
