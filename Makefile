@@ -19,7 +19,7 @@ demo: $(VENV)/installed
 # CI sets CHECK_SUITE: a skip that is not on the list fails, and the heaviest files are printed.
 PYTEST := $(BIN)/pytest -n auto --dist loadfile --no-loadscope-reorder $(if $(CHECK_SUITE),--strict-skips --heaviest 15)
 
-# Every unit test, and a real path of every feature. tests/selections.toml has the choice.
+# The quick unit tests, and a real path of every feature and language. tests/selections.toml has the choice.
 test: $(VENV)/installed-dev
 	@$(BIN)/python tests/support/weights.py
 	$(PYTEST) -m "not extended and not nightly"

@@ -1,4 +1,4 @@
-"""Whole runs in this process, on tiny Bash problems in the current directory. One takes about a fifth of a second."""
+"""Whole runs in this process, on tiny Bash problems in the current directory. One takes about a tenth of a second."""
 
 from __future__ import annotations
 

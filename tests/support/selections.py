@@ -42,10 +42,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         if _ENGINE_FIXTURES.intersection(fixtures) or needs_engines(item.nodeid):
             item.add_marker("engines")
 
-        is_unit_test = _UNIT_TESTS.match(item.nodeid) is not None
-        if is_unit_test and not item.get_closest_marker("slow"):
+        if _UNIT_TESTS.match(item.nodeid) and not item.get_closest_marker("slow"):
             item.add_marker("smoke")
-        if not (is_unit_test or item.get_closest_marker("smoke") or item.nodeid.startswith(listed("test"))):
+        if not (item.get_closest_marker("smoke") or item.nodeid.startswith(listed("test"))):
             item.add_marker("extended")
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import random
 
+import pytest
+
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.gate import Candidate, GateOutcome, Rule
 from support.comparing import result
@@ -20,6 +22,7 @@ def gate(rates: list[tuple[float, float]], samples: int, rule: Rule | None, draw
     return candidate
 
 
+@pytest.mark.slow
 def test_more_samples_are_called_unlikely_to_decide_only_if_they_hardly_ever_do() -> None:
     draw = random.Random(0)
     unlikely, possible = [], []
