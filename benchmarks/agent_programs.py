@@ -3,6 +3,7 @@
     python benchmarks/agent_programs.py overhead
     python benchmarks/agent_programs.py patience --seconds 400 pi codex
     python benchmarks/agent_programs.py flood
+    python benchmarks/agent_programs.py size pi codex
 
 ``overhead`` sends requests of 100 kB in each API from a sandbox to a model that answers at once. Its times include the
 client, the relay, the bridge, the transcript and the hand-over to the engine.
@@ -110,6 +111,17 @@ def patience(folder: Path, programs: list[str], seconds: float) -> None:
             print(f"| {name} | {repeated} repeated | {asked} asked | {ending} | {sample['outcome']} |")
 
 
+def size(folder: Path, programs: list[str]) -> None:
+    """Print the characters of each program's first request, as the JSON of its messages and tools."""
+    problems = folder / "problems.jsonl"
+    problems.write_text(json.dumps(project("a")))
+    for name in programs:
+        with serving(in_order([reply("Done.")]), context=128_000) as server:
+            hf.run(server.url, problems, agent_program=name, max_steps=1, output=folder / f"{name}.json")
+        first = next(one.body for one in server.asked if not is_probe(one.body))
+        print(f"| {name} | {len(json.dumps([first['messages'], first.get('tools', [])])):,} |", flush=True)
+
+
 def flood(folder: Path) -> None:
     """Print the peak memory of halo-forge's process, what the requests got, and the verdicts of both episodes."""
     (folder / "problems.jsonl").write_text("\n".join(json.dumps(project(name)) for name in "ab"))
@@ -143,13 +155,15 @@ def flood(folder: Path) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("what", choices=("overhead", "patience", "flood"))
+    parser.add_argument("what", choices=("overhead", "patience", "flood", "size"))
     parser.add_argument("programs", nargs="*")
     parser.add_argument("--seconds", type=float, default=400)
     given = parser.parse_intermixed_args()
     with tempfile.TemporaryDirectory() as folder:
         if given.what == "overhead":
             overhead(Path(folder))
+        elif given.what == "size":
+            size(Path(folder), given.programs)
         elif given.what == "flood":
             flood(Path(folder))
         else:
