@@ -47,6 +47,8 @@ def python_calls(tests: str) -> PythonCalls:
         ("assert f(1) == 1", (2,), "assert f(2) == (2,)"),
         ("assert f(0) == []\nassert set(f(1)) == {1}", {"b", "a"}, "assert set(f(2)) == {'a', 'b'}"),
         ("import solution\nassert solution.f(1) == 1", 2, "assert solution.f(2) == 2"),
+        ("assert isinstance(f(0), int)\nassert f(f(1)) == 1\nassert f(1) == 1", 2, "assert f(2) == 2"),
+        ("assert abs(f(1) - 0.1) < 0.01", 0.5, "assert abs(f(2) - 0.5) <= 0.01"),
         ("assert not f(1)", True, "assert bool(f(2)) == True"),
         ("assert math.isclose(f(1), 1, rel_tol=0.001)", 20.0, "assert abs(f(2) - 20) <= 0.02"),
         ("def test():\n\tfound = f(1)\n\tassert found == 1", 2, "\tassert f(2) == 2"),
@@ -61,6 +63,24 @@ def test_a_new_test_compares_as_loosely_as_the_given_ones(tests: str, value: obj
 def test_a_call_without_one_expected_value_or_literals_is_not_varied(tests: str) -> None:
     with pytest.raises(Unsuitable):
         python_calls(tests)
+
+
+@pytest.mark.parametrize(
+    "loose",
+    [
+        "assert f(255).lower() == 'ff'",
+        "found = f(2)\nassert found.strip() == '* *'",
+        "assert f(6) in (2, 3)",
+        "self.assertIn(f(6), (2, 3))",
+        "assert f(6) == 2 or f(6) == 3",
+        "assert round(f(3), 2) == 0.33",
+        "assert Counter(f(2)) == {1: 2}",
+        "assert f(2)[0] == 1",
+    ],
+)
+def test_an_exact_test_beside_a_loose_one_is_not_varied(loose: str) -> None:
+    with pytest.raises(Unsuitable, match="several results"):
+        python_calls(f"assert f(1) == 1\n{loose}")
 
 
 def test_the_literals_of_cpp_are_read_and_written_again() -> None:

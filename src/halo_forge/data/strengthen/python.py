@@ -22,6 +22,8 @@ from halo_forge.types import Problem
 
 _WRAPPERS = ("len", "bool", "set", "sorted", "int", "str", "list", "tuple")  # the loosest first
 _EQUAL = re.compile(r"assert(?:\w*Equals?|Is)")
+# Passing a result to one of these does not suggest that other results are right too.
+_KNOWN_USES = {*_WRAPPERS, "isinstance", "type", "isclose", "approx"}
 _CLOSE = re.compile(r"isclose|approx|Almost|\bf?abs\(")
 
 
@@ -46,6 +48,9 @@ class PythonCalls:
         ((signature, _),) = Counter((test.callee, len(test.arguments)) for test in tests).most_common(1)
         tests = [test for test in tests if (test.callee, len(test.arguments)) == signature]
         self._last = max(tests, key=lambda test: test.statement.lineno)
+        if _may_accept_other_results(str(problem.tests), self._last.callee):
+            raise Unsuitable("a test may accept several results, as in f(1).lower() == 'a' or f(1) in (2, 3)")
+
         self._wrapper = next((name for name in _WRAPPERS if any(test.wrapper == name for test in tests)), None)
         self.inputs = [test.arguments for test in tests]
         self.tolerance = max((test.tolerance for test in tests if test.tolerance), default=None)
@@ -114,6 +119,36 @@ def _test_in(statement: ast.stmt, previous: ast.stmt, defined: set[str]) -> _Tes
                     arguments = tuple(map(_value, nodes))
                     return _Test(statement, callee, arguments, wrapper, _tolerance(statement, result))
     return None
+
+
+def _may_accept_other_results(tests: str, callee: str) -> bool:
+    """Whether an assertion is loose in a way that new tests cannot copy, so that they could fail a right answer."""
+    nodes = list(ast.walk(python_syntax.parse(tests)))
+    calls = {node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == callee}
+    names = {ast.unparse(node.targets[0]) for node in nodes if isinstance(node, ast.Assign) and node.value in calls}
+    results = {*calls, *(node for node in nodes if isinstance(node, ast.Name) and node.id in names)}
+
+    for node in nodes:
+        match node:
+            case ast.Assert(test=test) | ast.Expr(ast.Call(func=ast.Attribute(ast.Name(id="self"))) as test):
+                loose = (operand for part in ast.walk(test) if part not in calls for operand in _loosely_used(part))
+                if any(part in results for operand in loose for part in ast.walk(operand)):
+                    return True
+    return False
+
+
+def _loosely_used(node: ast.AST) -> Sequence[ast.expr]:
+    """The operands of which an expression may see only a part, or for which it allows alternatives."""
+    match node:
+        case ast.Attribute(value=operand) | ast.Subscript(value=operand) | ast.Compare(operand, ops=[ast.In()]):
+            return [operand]
+        case ast.BoolOp(op=ast.Or(), values=operands) | ast.Call(ast.Attribute(attr="assertIn"), args=operands):
+            return operands
+        case ast.Call(func=ast.Name(id="abs" | "fabs"), args=[ast.BinOp(op=ast.Sub())]):
+            return []
+        case ast.Call(func=ast.Name(id=name), args=operands) if name not in _KNOWN_USES:
+            return operands
+    return []
 
 
 def _value(node: ast.expr) -> Any:
