@@ -14,17 +14,18 @@ from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
-from halo_forge.errors import SampleFileError, StoreError, pluralise
+from halo_forge.errors import SampleFileError, StoreError, pluralise, quote
 from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet, inferred_languages
 from halo_forge.problems.samples import RawSample, count_samples, raw_samples, read_samples
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids
 from halo_forge.runs.counts import Counts
-from halo_forge.runs.identity import stored_settings
+from halo_forge.runs.identity import stored_hashes, stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.runs.outputs import Outputs, result_file, to_human_eval
 from halo_forge.runs.resume import Resumption, started_run
+from halo_forge.runs.reuse import reworded_problems
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
@@ -169,6 +170,18 @@ class FromFile:
             described[MODEL_KEY] = predicted_by
         return described
 
+    def notes_on_prompts(self) -> tuple[Note, ...]:
+        """Say if the samples are those of a run that had other prompts."""
+        reworded = []
+        if parts := _SAMPLES_OF_RUN.fullmatch(self._path):
+            with contextlib.suppress(OSError, ValueError, LookupError):
+                identity = as_object(read_document(Path(f"{parts['run']}.run.json{parts['backup']}")))
+                reworded = reworded_problems(self._problems.problems, stored_hashes(identity))
+        if not reworded:
+            return ()
+        problems = f"{pluralise(len(reworded), 'problem')}, such as {quote(reworded[0])}"
+        return (Note(f"note: the run that wrote {self._name} had another prompt for {problems}"),)
+
     @cached_property
     def model_names(self) -> dict[str, str]:
         """For each problem id, the model name in its first SWE-bench prediction. A file may mix models."""
@@ -214,9 +227,10 @@ class FileWork(RunWork):
         store, counts = session.store, session.counts
         with session.noting_kept_work(), self.file.unjudged(store, counts) as work, session.monitor:
             failure = judge_all(self.judging, store, counts, work, session.listener, session.cancel)
-        return WorkDone(self.file.description(), failure, model_names=self.file.model_names, notes=self._notes())
+        notes = (*self.file.notes_on_prompts(), *self._notes_on_instances())
+        return WorkDone(self.file.description(), failure, model_names=self.file.model_names, notes=notes)
 
-    def _notes(self) -> tuple[Note, ...]:
+    def _notes_on_instances(self) -> tuple[Note, ...]:
         """Explain a low official SWE-bench rate, if the predictions cover only some of the instances."""
         missing = set(instance_ids(self.judging.problems.problems)).difference(self.file.answered or ())
         if not missing:

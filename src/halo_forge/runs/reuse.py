@@ -84,6 +84,12 @@ def is_asked_alike(problem: Problem, asked: str | None, stored: Hashes, had_test
     return stored["prompts"].get(problem.id) in (None, prompt_hash(problem))
 
 
+def reworded_problems(problems: Iterable[Problem], stored: Hashes) -> list[str]:
+    """The ids of the problems whose own prompt is known to differ from the one that a run had."""
+    prompts = stored["prompts"] if ASKED in stored else {}  # earlier releases read some files in another way
+    return [problem.id for problem in problems if prompts.get(problem.id) not in (None, prompt_hash(problem))]
+
+
 def style_differences(stored: RunIdentity, requested: RunIdentity) -> list[str]:
     """The differences in the chosen prompts, which depend on how a server was started. Unknown ones are left out."""
     if stored.model is None or requested.model is None:

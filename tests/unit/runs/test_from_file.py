@@ -359,3 +359,10 @@ def test_verdicts_of_a_changed_file_do_not_count_when_it_is_restored(monkeypatch
 
 def test_a_dry_run_reads_the_same_path_as_the_run() -> None:
     assert plan(samples_file="s.jsonl/").runs[0].samples == 3
+
+
+def test_a_note_says_that_a_runs_samples_answer_another_prompt() -> None:
+    run()
+    write_lines("p.jsonl", [problem("a", cases=[{"expected_output": "no"}]), problem("b", prompt="Say no.")])
+    _, events = run(samples_file="r.samples.jsonl", output="again.json")
+    assert "note: the run that wrote r.samples.jsonl had another prompt for 1 problem, such as 'b'" in events.notes
