@@ -41,14 +41,14 @@ class PythonCalls:
 
     def __init__(self, problem: Problem) -> None:
         self._problem = problem
-        tests = list(_tests_of(problem))
-        if not tests:
+        tree = parse_python(str(problem.tests))
+        if tree is None or not (tests := list(_tests_in(tree, str(problem.reference_program)))):
             raise Unsuitable(NO_CALLS)
 
         ((signature, _),) = Counter((test.callee, len(test.arguments)) for test in tests).most_common(1)
         tests = [test for test in tests if (test.callee, len(test.arguments)) == signature]
         self._last = max(tests, key=lambda test: test.statement.lineno)
-        if _may_accept_other_results(str(problem.tests), self._last.callee):
+        if _may_accept_other_results(tree, self._last.callee):
             raise Unsuitable("a test may accept several results, as in f(1).lower() == 'a' or f(1) in (2, 3)")
 
         self._wrapper = next((name for name in _WRAPPERS if any(test.wrapper == name for test in tests)), None)
@@ -92,11 +92,10 @@ def literal(value: Any) -> str:
     return f"[{items}]" if isinstance(value, list) else f"{{{items}}}"
 
 
-def _tests_of(problem: Problem) -> Iterator[_Test]:
+def _tests_in(tree: ast.Module, reference: str) -> Iterator[_Test]:
     """The tests that always run. One in a ``with`` or ``try`` block may expect an error."""
-    tree = parse_python(str(problem.tests))
-    defined = {"candidate", "solution", *re.findall(r"(?m)^(?:def|class) (\w+)", str(problem.reference_program))}
-    for block in () if tree is None else ast.walk(tree):
+    defined = {"candidate", "solution", *re.findall(r"(?m)^(?:def|class) (\w+)", reference)}
+    for block in ast.walk(tree):
         if isinstance(block, ast.Module | ast.FunctionDef):
             for previous, statement in pairwise([ast.Pass(), *block.body]):
                 with suppress(ValueError, TypeError):  # an argument is no literal
@@ -121,9 +120,9 @@ def _test_in(statement: ast.stmt, previous: ast.stmt, defined: set[str]) -> _Tes
     return None
 
 
-def _may_accept_other_results(tests: str, callee: str) -> bool:
+def _may_accept_other_results(tree: ast.Module, callee: str) -> bool:
     """Whether an assertion is loose in a way that new tests cannot copy, so that they could fail a right answer."""
-    nodes = list(ast.walk(python_syntax.parse(tests)))
+    nodes = list(ast.walk(tree))
     calls = {node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == callee}
     names = {ast.unparse(node.targets[0]) for node in nodes if isinstance(node, ast.Assign) and node.value in calls}
     results = {*calls, *(node for node in nodes if isinstance(node, ast.Name) and node.id in names)}
