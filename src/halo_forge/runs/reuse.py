@@ -81,13 +81,18 @@ def is_asked_alike(problem: Problem, asked: str | None, stored: Hashes, had_test
     involves_tests = problem.tests is not None or problem.id in had_tests
     if problem.is_tree or (involves_tests and not problem.prompt_starts_program):
         return stored["hashes"].get(problem.id) in (None, problem.hash)
-    return stored["prompts"].get(problem.id) in (None, prompt_hash(problem))
+    return not _is_reworded(problem, stored)
 
 
 def reworded_problems(problems: Iterable[Problem], stored: Hashes) -> list[str]:
     """The ids of the problems whose own prompt is known to differ from the one that a run had."""
-    prompts = stored["prompts"] if ASKED in stored else {}  # earlier releases read some files in another way
-    return [problem.id for problem in problems if prompts.get(problem.id) not in (None, prompt_hash(problem))]
+    if ASKED not in stored:  # earlier releases read some files in another way
+        return []
+    return [problem.id for problem in problems if _is_reworded(problem, stored)]
+
+
+def _is_reworded(problem: Problem, stored: Hashes) -> bool:
+    return stored["prompts"].get(problem.id) not in (None, prompt_hash(problem))
 
 
 def style_differences(stored: RunIdentity, requested: RunIdentity) -> list[str]:
