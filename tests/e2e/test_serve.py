@@ -28,6 +28,8 @@ from halo_forge.errors import UserError
 from halo_forge.integrations.serve import app
 from halo_forge.integrations.serve.programs import ProgramRunner
 from halo_forge.judge import Judge
+from halo_forge.judge.client import no_verdict
+from halo_forge.types import Verdict
 from halo_forge.verifiers.config import JudgeConfig
 from support.patience import LONG_S, SOON_S
 
@@ -176,10 +178,28 @@ def test_the_server_may_allow_tests_in_the_answers_process(server: httpx.Client)
     assert server.post("/get_reward", json=request).json() == 1.0
 
 
-def test_no_verdict_is_no_reward(server: httpx.Client) -> None:
-    response = server.post("/get_reward", json={"response": ANSWER, "label": NO_VERDICT})
-    assert response.status_code == 503
-    assert "no verdict" in response.json()["error"]
+def test_an_answer_that_can_get_no_verdict_does_not_fail_its_batch(server: httpx.Client) -> None:
+    batch = {"query": [ANSWER, ANSWER], "prompts": ["", ""], "labels": [RIGHT, NO_VERDICT]}
+    assert server.post("/get_reward", json=batch).json()["rewards"] == [1.0, 0.0]
+
+
+def test_the_reward_without_a_verdict_can_be_chosen_but_a_broken_judge_gives_none(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def reward(no_verdict: float | None) -> httpx.Response:
+        transport = httpx.ASGITransport(app.JudgeServer(judge, programs, 1, 9, no_verdict=no_verdict).app())
+        async with httpx.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
+            return await client.post("/get_reward", json={"response": ANSWER, "label": NO_VERDICT})
+
+    async def broken(_: Judge, answers: list[str], problems: object) -> list[Verdict]:
+        return [no_verdict("p", "the disk is full") for _ in answers]
+
+    with Judge(workers=1) as judge, closing(ProgramRunner(JudgeConfig(), 1)) as programs:
+        assert asyncio.run(reward(-0.5)).json() == -0.5
+        assert "no verdict for 1 of 1 answers" in caplog.text
+        assert asyncio.run(reward(None)).status_code == 503
+        monkeypatch.setattr(Judge, "abatch", broken)
+        assert asyncio.run(reward(0)).status_code == 503
 
 
 @pytest.mark.parametrize(

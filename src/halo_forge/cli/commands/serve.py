@@ -59,3 +59,9 @@ class ServeOptions(JudgingOptions):
     ] = None
     agent_config: options.AgentConfig = None
     allow_in_process: options.AllowInProcess = False
+    no_verdict: Annotated[
+        str,
+        typer.Option(
+            metavar="REWARD", help="What /get_reward gives an answer without a verdict: a number, or 'error'."
+        ),
+    ] = "0"

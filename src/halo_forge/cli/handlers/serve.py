@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import socket
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path
@@ -46,6 +46,7 @@ def run_server(options: ServeOptions) -> int:
     check_access(options.host, options.token)
     settings = JudgingSettings(**given_options(options, JudgingSettings.model_fields))
     workers, config = settings.worker_count, settings.judge_config()
+    no_verdict = _parse_no_verdict(options.no_verdict)
     if options.queue < 0:
         raise UserError(f"--queue {options.queue}: give 0 or more")
     if options.nemo_gym is not None:
@@ -65,6 +66,7 @@ def run_server(options: ServeOptions) -> int:
             token=options.token,
             sessions=sessions,
             allow_in_process=options.allow_in_process,
+            no_verdict=no_verdict,
         )
         app = server.app()
         host, port = listener.getsockname()[:2]
@@ -78,6 +80,15 @@ def run_server(options: ServeOptions) -> int:
         )
         uvicorn.Server(uvicorn_config).run(sockets=[listener])
     return STOPPED
+
+
+def _parse_no_verdict(given: str) -> float | None:
+    if given == "error":
+        return None
+    with suppress(ValueError):
+        if math.isfinite(reward := float(given)):
+            return reward
+    raise UserError(f"--no-verdict {quote(given)}: give a number, or 'error'")
 
 
 def _url(host: str, port: int) -> str:

@@ -13,6 +13,8 @@ import base64
 import hmac
 import io
 import json
+import logging
+import secrets
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -44,12 +46,16 @@ from halo_forge.rewards.episodes import answer_and_problem
 from halo_forge.rewards.settings import RewardSettings
 from halo_forge.tasks.dependencies.store import installed
 from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm, Verdict
+from halo_forge.verifiers.python.suites import is_unconfirmed
 from halo_forge.version import __version__
+
+_log = logging.getLogger(__name__)
 
 MAX_BODY_BYTES = 64 * 1024 * 1024
 MAX_VALUES = 2_000_000  # JSON values per request
 MAX_OPEN_BYTES = 256 * 1024 * 1024  # memory for all open requests; each counts its body or its parsed size
 _RUN_CODE_MARGIN_S = 8.0  # added to the two time limits; verl's client adds 10 s
+_CONTROL_PROBLEM = Problem("control", "", Language.PYTHON, tests="assert done")
 _JUDGE_DEADLINE_S = 110.0  # slime waits for 120 s, OpenRLHF for 180 s
 _STATUS_CLIENT_CLOSED = 499  # nginx's status for a client that disconnected; only the metrics see it
 _STATUS_WHEN_FULL = {"/run_code": HTTPStatus.GATEWAY_TIMEOUT}  # the only status after which verl's client retries
@@ -98,6 +104,7 @@ class JudgeServer:
         token: if given, every request except ``/health`` has to include it.
         sessions: agent episodes, which are served through NeMo Gym's routes.
         allow_in_process: whether ``/get_reward`` accepts passes that can be forged.
+        no_verdict: its reward for an answer that cannot get a verdict; ``None`` fails the request.
     """
 
     judge: Judge
@@ -107,11 +114,13 @@ class JudgeServer:
     token: str | None = None
     sessions: Sessions | None = None
     allow_in_process: bool = False
+    no_verdict: float | None = 0.0
 
     def __post_init__(self) -> None:
         self._max_requests = self.workers + self.queue
         self._open_requests = 0
         self._open_bytes = 0
+        self._without_verdict = 0
         self._registry = registry = CollectorRegistry()
         self._request_counter = Counter(
             "halo_forge_requests", "Requests by HTTP status.", ["path", "status"], registry=registry
@@ -347,16 +356,34 @@ class JudgeServer:
         return {"rewards": rewards, "scores": rewards, "extra_logs": {}}
 
     async def _rewards(self, answers: list[str], labels: list[Any], prompts: Sequence[str | None]) -> list[float]:
-        rewards = []
         settings = RewardSettings(allow_in_process=self.allow_in_process)
         problems = (settings.problem(problem_of(label)) for label in labels)
         pairs = list(map(answer_and_problem, answers, problems, prompts))
-        codes = [code for code, _ in pairs]
-        for verdict in await self._judge_batch("/get_reward", codes, [problem for _, problem in pairs]):
-            if verdict.score is None:
-                raise JudgeError(verdict.detail)
-            rewards.append(verdict.score)
-        return rewards
+        verdicts = await self._judge_batch(
+            "/get_reward", [code for code, _ in pairs], [problem for _, problem in pairs]
+        )
+        for row, verdict in enumerate(verdicts):
+            if verdict.score is None and not is_unconfirmed(verdict):
+                verdicts[row] = await self._judge_again(*pairs[row])
+
+        if lacking := [verdict for verdict in verdicts if verdict.score is None]:
+            if self.no_verdict is None:
+                raise JudgeError(lacking[0].detail)
+            self._without_verdict += len(lacking)
+            message = "/get_reward: no verdict for %d of %d answers (%d in all so far), whose reward is %g: %s"
+            _log.warning(
+                message, len(lacking), len(verdicts), self._without_verdict, self.no_verdict, lacking[0].detail
+            )
+        return [(self.no_verdict or 0.0) if verdict.score is None else verdict.score for verdict in verdicts]
+
+    async def _judge_again(self, code: str, problem: Problem) -> Verdict:
+        """Judge an answer beside a harmless one. If the judge fails on that too, the trainer should retry later."""
+        async with asyncio.timeout(_JUDGE_DEADLINE_S):
+            harmless = f"done = {secrets.randbits(32) + 1}"  # a new text, so that no earlier verdict is reused
+            verdict, control = await self.judge.abatch([code, harmless], [problem, _CONTROL_PROBLEM])
+        if verdict.score is None and control.score is None:
+            raise JudgeError(verdict.detail)
+        return verdict
 
     async def _judge_batch(
         self, path: str, answers: list[str], problems: Sequence[JSONObject | Problem]
