@@ -48,7 +48,7 @@ def test_llama_cpp_ends_a_loop(model_path: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_llama_cpp_enlarges_its_cache_for_long_answers(model_path: Path, tmp_path: Path, is_shared: bool) -> None:
     file = talkative_gguf(model_path, tmp_path / "m.gguf", ENDLESS, settings=LONG_CONTEXT)
-    settings = SamplingSettings(max_tokens=1500, think_room=4000)
+    settings = SamplingSettings(max_tokens=500, think_room=1000)
     samples = samples_of(llama(file, settings, replace(ONE_THREAD, kv_unified=is_shared)), count=3)
     assert [len(sample.text) for sample in samples] == [1500] * 3
     assert [sample.n_tokens for sample in samples] == [1500] * 3

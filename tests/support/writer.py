@@ -33,7 +33,7 @@ class Writer:
     tokens: int = 0
 
     def __call__(self, number: int, body: Body) -> Act:
-        limit, last = body["max_tokens"], body["messages"][-1]
+        limit, last = body.get("max_tokens", self.cap), body["messages"][-1]
         if limit > self.cap:
             return error(self.refusal[0], self.refusal[1].format(asked=limit, cap=self.cap))
         whole = [delta(reasoning_content=token) for token in tokens_of(self.thought)]

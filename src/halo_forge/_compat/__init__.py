@@ -141,7 +141,9 @@ MODULES = {
 """Maps a released module or package to its new name, which may itself have moved. Submodules move with a package."""
 
 NAMES = {
-    "runs.spec.AGENT_MAX_TOKENS": "models.base.ANSWER_TOKENS",
+    "runs.spec.AGENT_MAX_TOKENS": "models.token_limit.ANSWER_TOKENS",
+    "models.base.ANSWER_TOKENS": "models.token_limit.ANSWER_TOKENS",
+    "models.base.SHORT_LIMIT": "models.token_limit.FORMER_DEFAULT_TOKENS",
     "_util.lru.Recent": "_util.lru.LruCache",
     "models.base.AgentSettings": "solvers.base.AgentSettings",
     "models.base.AgentSupport": "models.base.Capabilities",

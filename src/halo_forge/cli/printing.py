@@ -24,7 +24,7 @@ from halo_forge.results.inspecting import Overview, overview_of, samples_in
 from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import is_greedy, stage_numbers
-from halo_forge.results.token_limits import TokenLimits
+from halo_forge.results.token_limits import limit_of
 from halo_forge.store.lines import encode_document
 
 _UNLIMITED_WIDTH = 10_000  # columns
@@ -108,7 +108,7 @@ def _greedy_command(earlier: Result, later: Result) -> str:
     words += ["--prompts", str(later.setting("prompts") or later.setting("problems", "name")), *judging_options(later)]
     if (held_out := Path(later.path).with_name("test.ids")).is_file():
         words += ["--only", str(held_out)]
-    if (limits := TokenLimits.of(later.run)) is not None and limits.think_room is None:
+    if (limits := limit_of(later.run)) is not None and not limits.is_default:
         words += ["--max-tokens", str(limits.max_tokens)]
     return f"{program()} {shlex.join(words)}"
 

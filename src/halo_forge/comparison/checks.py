@@ -16,9 +16,9 @@ from halo_forge._util.truncate import excerpt
 from halo_forge.errors import first_few, pluralise, quote_path
 from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
-from halo_forge.results.revisions import describe_judges, prompt_revision_of
+from halo_forge.results.revisions import describe_judges, is_generated, prompt_revision_of
 from halo_forge.results.schema import Result
-from halo_forge.results.token_limits import TokenLimits
+from halo_forge.results.token_limits import limit_of
 from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.sandbox.base import Tier, comparable_tier
 from halo_forge.verifiers.config import ALWAYS_RECORDED, CSHARP_COMPILERS, DEFAULTS
@@ -62,7 +62,7 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
 
 def token_limits(results: Sequence[Result]) -> list[str]:
     """A note if the results have different token limits."""
-    limits = {result.path: str(limits) for result in results if (limits := TokenLimits.of(result.run))}
+    limits = {result.path: str(limits) for result in results if (limits := limit_of(result.run))}
     return list(_if_different("the token limits differ (max tokens)", limits))
 
 
@@ -107,7 +107,7 @@ def _written_by_us(results: Sequence[Result]) -> list[Result]:
 
 
 def _prompted_by_us(results: Sequence[Result]) -> list[Result]:
-    """The results for which halo-forge asked a model, and did not read the samples from a file."""
+    """The results whose samples halo-forge has asked a model for, even if they were judged again since."""
     return [result for result in _written_by_us(results) if "sampling" in result.run]
 
 
@@ -139,7 +139,7 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
             hint = ", which is a shard; benchmark merge joins the shards of a run"
         elif unjudged and not has_other_set:
             subject = pluralise(unjudged, "sample is", "samples are")
-            advice = "run its command again" if "sampling" in lacking.run else "its samples may also lack that problem"
+            advice = "run its command again" if is_generated(lacking.run) else "its samples may also lack that problem"
             hint = f", where {subject} missing or not judged; {advice}"
         yield (
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)[0]} is not "

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from halo_forge.models.token_limit import Origin
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import ProblemCount, Result
-from halo_forge.results.token_limits import TokenLimits
+from halo_forge.results.token_limits import limit_of
 from halo_forge.results.tries import first_try
 
 _CUT_KINDS = ("cut_off", "only_reasoning", "context_full")
@@ -20,7 +21,7 @@ def cut_counts(result: Result) -> dict[str, int]:
     """The number of cut answers of each problem that has any."""
     result = first_try(result)
     problems = result.problems or {}
-    if result.agent is not None or TokenLimits.of(result.run) is None:
+    if result.agent is not None or limit_of(result.run) is None:
         return {}
     if result.samples.cut is not None:
         return {name: count.cut for name, count in problems.items() if count.cut}
@@ -48,8 +49,8 @@ def at_best(result: Result) -> Result:
 
 def chosen_limit(results: Sequence[Result]) -> int | None:
     """The tokens of an answer, if the user chose the same limit for all results. A cut answer then simply fails."""
-    limits = [TokenLimits.of(result.run) for result in results]
-    is_shared = len(set(limits)) == 1 and any(one is not None and one.is_chosen for one in limits)
+    limits = [limit_of(result.run) for result in results]
+    is_shared = len(set(limits)) == 1 and any(one is not None and one.origin is Origin.CHOSEN for one in limits)
     return limits[0].total if is_shared and limits[0] is not None else None
 
 

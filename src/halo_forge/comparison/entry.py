@@ -18,6 +18,7 @@ from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.results.find import ResultSource, with_unique_names
+from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.store.identity import join_differences
@@ -136,7 +137,7 @@ def _merged_remarks(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
         for line in remarks(by_model):
             columns_of.setdefault(line, []).append(benchmark)
         for result in results:
-            if "sampling" in result.run and (digest := result.setting("model", "sha256")) is not None:
+            if is_generated(result.run) and (digest := result.setting("model", "sha256")) is not None:
                 hashes_of.setdefault(result.name, set()).add(str(digest))
     return (
         *(line if len(names) == len(columns) else f"{', '.join(names)}: {line}" for line, names in columns_of.items()),

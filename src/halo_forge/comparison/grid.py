@@ -14,6 +14,7 @@ from pathlib import Path
 from halo_forge._util.files import stem
 from halo_forge.errors import quote_path
 from halo_forge.results.find import result_of_run
+from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import Result
 
 # A file in a suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.
@@ -92,7 +93,7 @@ def _count_shared_models(first: Sequence[Result], second: Sequence[Result]) -> i
     """How many models ran on both sets. For `benchmark score`, files or folders may be named after the models."""
     counts = [len({result.model for result in first} & {result.model for result in second})]
     for place_of in (_file_name, _folder):
-        a, b = ({place_of(result) for result in group if "sampling" not in result.run} for group in (first, second))
+        a, b = ({place_of(result) for result in group if not is_generated(result.run)} for group in (first, second))
         if len(a & b) > 1:  # a single one may be "result.json" or "results/"
             counts.append(len(a & b))
     return max(counts)
@@ -149,7 +150,7 @@ def _model_names(
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
 
     def mixes_models(names: dict[str, str]) -> bool:  # only a result of `score` may have another name than its model
-        rows = {(names[path], run.model) for path, run in runs.items() if "sampling" in run.run}
+        rows = {(names[path], run.model) for path, run in runs.items() if is_generated(run.run)}
         return len(dict(rows)) < len(rows)
 
     models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
@@ -157,7 +158,7 @@ def _model_names(
     files = {result.path: quote_path(stem(result.path)) for result in results}
     folders = {result.path: quote_path(_folder(result)) for result in results}
     places = [names for names in (files, folders) if len(set(names.values())) > 1 and not mixes_models(names)]
-    sampled = {path: of_runs[path] for path, run in runs.items() if "sampling" in run.run}
+    sampled = {path: of_runs[path] for path, run in runs.items() if is_generated(run.run)}
     places = [*(names | sampled for names in places), *places]  # a run keeps its model's name, unless that adds rows
     disambiguated = dict(models)  # a path in place of each model name that a benchmark has twice
     for group in groups:

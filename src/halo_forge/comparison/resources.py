@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from halo_forge.results.hardware.devices import is_remote
 from halo_forge.results.hardware.reserved import reserving_engine
+from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 from halo_forge.types.plan import total
@@ -126,7 +127,7 @@ def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence
 
 def _ran_locally(result: Result) -> bool:
     """Whether all samples came from a model on the run's own machine, so that the model was measured."""
-    is_from_sample_file = "halo_forge" in result.run and "sampling" not in result.run
+    is_from_sample_file = "halo_forge" in result.run and not is_generated(result.run)
     return not (is_from_sample_file or result.setting("model", "remote") or is_remote(_source(result)))
 
 

@@ -1,4 +1,4 @@
-"""Follows an answer while it is generated: whether the model is still thinking, and whether it is caught in a loop.
+"""Follows an answer while it is generated, and decides for every engine where it ends (`EndRule`).
 
 The work for each piece of text is bounded, so an answer takes time in proportion to its length.
 
@@ -8,8 +8,11 @@ Limits: only a loop that repeats exactly, or apart from its numbers, is found. A
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
+from typing import NamedTuple
 
-from halo_forge.types import thinking
+from halo_forge.models.base import SamplingSettings
+from halo_forge.types import FinishReason, PromptStyle, thinking
 
 _HEAD_CHARS = 128  # a mark that opens the thinking lies within these first characters
 _LONGEST_MARK = max(len(marks.end) for marks in thinking.MARKS)
@@ -104,3 +107,43 @@ class AnswerWatch:
         if is_completion and not is_thinking and _is_looping_completion(self._window):
             return True
         return is_certain_loop(self._window, is_thinking=is_thinking)
+
+
+class Ending(NamedTuple):
+    """Why an answer ends, and its text if that is less than all that was generated."""
+
+    reason: FinishReason
+    text: str | None = None
+
+
+class EndRule:
+    """Ends one answer before the model does: after its code, in a loop, or at the token limit.
+
+    The engine adds each piece of text to `watch`. `settings` are those of the answer's prompt.
+    """
+
+    def __init__(self, settings: SamplingSettings, style: PromptStyle, start: str = "") -> None:
+        self.watch = AnswerWatch(start)
+        self._limit, self._ends_loops = settings.limit, settings.ends_loops
+        self._is_chat = style is PromptStyle.CHAT
+
+    @property
+    def limit(self) -> int:
+        """The tokens that the answer may have. A base model may have learned to think, too."""
+        return self._limit.total if self._is_chat or self.watch.thinks else self._limit.without_room
+
+    def ending(
+        self, end_of_code: Callable[[], Ending | None], *, tokens: int | None, may_be_thinking: bool = False
+    ) -> Ending | None:
+        """How the answer ends with its latest piece; ``None`` if it continues.
+
+        Args:
+            end_of_code: finds a stop sequence, or the end of the program. Neither ends thinking.
+            tokens: the answer's length; ``None`` if a server applies the limit. Its events are not tokens.
+            may_be_thinking: whether the piece may be thinking, although the text has no mark for that.
+        """
+        if not (may_be_thinking or self.watch.is_thinking) and (end := end_of_code()) is not None:
+            return end
+        if self._ends_loops and self.watch.loops(may_be_thinking=may_be_thinking, is_completion=not self._is_chat):
+            return Ending(FinishReason.LOOP)
+        return Ending(FinishReason.LENGTH) if tokens is not None and tokens >= self.limit else None

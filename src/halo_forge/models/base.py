@@ -25,13 +25,13 @@ from halo_forge import _compat
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request, without_none
+from halo_forge.models.token_limit import FORMER_DEFAULT_TOKENS, TokenLimit
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.types.problem import is_greedy
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 GGUF_ENGINES = ("llamacpp", "llama-server")  # the llama.cpp bundled with halo-forge, and the user's build
-ANSWER_TOKENS = 4096  # the default limit of an answer, without its thinking
-SHORT_LIMIT = 512  # the limit of fill-in-the-middle, and the default of all runs up to version 1.2
+_TOO_SHORT_FOR_LOOPS = 512  # within this token limit, ending a loop would save little
 ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
 REASONING_EFFORTS = get_args(ReasoningEffort)
 OFF_VALUES: dict[str, float] = {
@@ -81,7 +81,7 @@ class SamplingSettings:
 
     temperature: float = 0.7  # 0 is greedy
     top_p: float = 0.95  # nucleus sampling
-    max_tokens: int = SHORT_LIMIT  # limit on generated tokens per sample; `RunSettings` has the default of a run
+    max_tokens: int = FORMER_DEFAULT_TOKENS  # a part of `limit`; `RunSettings` has the default of a run
     seed: int = 0  # the run's seed; `sample_seed` derives each sample's seed from it
     system_prompt: str | None = None  # `None` leaves it to the model's chat template
     prompt_style: PromptStyle = PromptStyle.AUTO
@@ -109,8 +109,7 @@ class SamplingSettings:
     prompt_revision: int = PROMPT_REVISION  # see docs/reference/prompts.md
     stop_after_code: bool | None = None  # whether a chat answer ends after its first complete program
     fim_template: str | None = None  # for fill-in-the-middle: a name in `fim.TEMPLATES`, or a template's text
-    # further tokens for an answer that thinks, if the user set no limit. Unlike a budget, it never closes the thinking
-    think_room: int | None = None
+    think_room: int | None = None  # a part of `limit`
 
     def __post_init__(self) -> None:
         for name, neutral in OFF_VALUES.items():  # normalise, so that top_k=0 and top_k=None give the same identity
@@ -142,19 +141,25 @@ class SamplingSettings:
     takes_for_code = treats_prompt_as_code  # alias for the name in earlier releases
 
     @property
+    def limit(self) -> TokenLimit:
+        return TokenLimit(self.max_tokens, self.think_budget, self.think_room)
+
+    def with_limit(self, limit: TokenLimit) -> SamplingSettings:
+        return replace(self, max_tokens=limit.max_tokens, think_budget=limit.think_budget, think_room=limit.think_room)
+
+    @property
     def max_total_tokens(self) -> int:
         """Limit on generated tokens per sample, thinking and answer together."""
-        return self.token_limit(thinks=self.thinking is not False and self.prompt_style is not PromptStyle.COMPLETION)
+        return self.token_limit(thinks=self.prompt_style is not PromptStyle.COMPLETION)
 
     def token_limit(self, *, thinks: bool) -> int:
-        """The limit on all tokens of an answer that starts with thinking, or of one that does not."""
-        room = (self.think_room or 0) if thinks else 0
-        return self.max_tokens + (self.think_budget or room)
+        """The tokens of an answer that may think, as any chat answer may, or else those of a plain completion."""
+        return self.limit.total if thinks else self.limit.without_room
 
     @property
     def ends_loops(self) -> bool:
-        """Whether an answer ends once it is in a certain loop. Within a short limit, that would save little."""
-        return self.max_total_tokens > SHORT_LIMIT and self.protocol is None and self.fim_template is None
+        """Whether an answer ends once it is in a certain loop."""
+        return self.max_total_tokens > _TOO_SHORT_FOR_LOOPS and self.protocol is None and self.fim_template is None
 
     @property
     def is_greedy(self) -> bool:
@@ -226,6 +231,7 @@ class Capabilities:
         polls: whether the engine accepts the placeholder request `messages.NOTHING_YET`, and polls again later.
         tells_context_later: whether `context` is known only after the first reply.
         is_hosted: whether the model runs at a hosted service, which probably charges for tokens.
+        may_exceed_limit: whether a server may get no token limit, and then decides how long an answer is.
         closes_thinking: whether the engine makes the model answer once it has used up its ``think_budget``.
     """
 
@@ -236,6 +242,7 @@ class Capabilities:
     tells_context_later: bool = False
     is_hosted: bool = False
     closes_thinking: bool = False
+    may_exceed_limit: bool = False
 
 
 @dataclass(frozen=True, slots=True)

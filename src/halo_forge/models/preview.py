@@ -59,4 +59,5 @@ def engine_plan(engine: Engine | Sampler) -> EnginePlan:
     device: str | None = "CPU" if runs_on_this_cpu(engine) else getattr(engine, "device", None)
     if name == SERVER:
         device = "the server's"
-    return EnginePlan(name, device, capabilities(engine).context)
+    declared = capabilities(engine)
+    return EnginePlan(name, device, declared.context, declared.may_exceed_limit)

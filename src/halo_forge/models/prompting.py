@@ -118,7 +118,7 @@ def max_sequence_length(prompt: int, settings: SamplingSettings, longest_answer:
     needed = prompt + _TEMPLATE_TOKENS + (settings.max_total_tokens if longest_answer is None else longest_answer)
     if not settings.reuses_prompts:
         return needed
-    room = settings.max_total_tokens - settings.token_limit(thinks=False)  # thinking takes what a conversation leaves
+    room = settings.max_total_tokens - settings.limit.without_room  # thinking takes what a conversation leaves
     return max(needed - room, _CONVERSATION_CONTEXT)
 
 

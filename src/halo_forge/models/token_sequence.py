@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Any
 
-from halo_forge.models.answer_watch import AnswerWatch
+from halo_forge.models.answer_watch import Ending, EndRule
 from halo_forge.models.messages import Reply, Request
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.prompting import not_finite_error, with_full_context
@@ -23,7 +23,8 @@ class TokenSequence:
         self.settings = tokenizer.settings.of(request.prompt)
         self.answer: list[int] = []
         self.seen: set[int] = set()  # the tokens of the answer, for the penalties
-        self.watch = AnswerWatch(tokenizer.think_prefix(prompt))
+        self._rule = EndRule(self.settings, tokenizer.style, tokenizer.think_prefix(prompt))
+        self.watch = self._rule.watch
         self._tokenizer, self._context = tokenizer, context
         self._stops = tokenizer.stops(request.prompt)
         self._forced: deque[int] = deque()  # the next tokens of the answer, which replace the sampled ones
@@ -64,26 +65,22 @@ class TokenSequence:
         tokenizer, prompt, answer = self._tokenizer, self.prompt, self.answer
         if answer[-1] in tokenizer.eos_token_ids:
             return self.reply(FinishReason.STOP, tokenizer.whole_text(prompt, answer[:-1]))
-        if not self.watch.is_thinking:  # these checks decode the whole text, and never cut thinking
-            if self._stops and (text := tokenizer.cut_at_stop(prompt, answer, self._stops)) is not None:
-                return self.reply(FinishReason.STOP, text)
-            if (text := tokenizer.cut_after_code(self.request.prompt, prompt, answer)) is not None:
-                return self.reply(FinishReason.CODE if tokenizer.style is PromptStyle.CHAT else FinishReason.STOP, text)
-        if self.settings.ends_loops and self.watch.loops(is_completion=tokenizer.style is not PromptStyle.CHAT):
-            return self.reply(FinishReason.LOOP)
-        if len(answer) >= self._limit:
-            return self.reply(FinishReason.LENGTH)
-        return self.without_room()
+        end = self._rule.ending(self._end_of_code, tokens=len(answer))
+        return self.without_room() if end is None else self.reply(*end)
 
-    @property
-    def _limit(self) -> int:
-        return self.settings.token_limit(thinks=self.watch.thinks)
+    def _end_of_code(self) -> Ending | None:
+        tokenizer, prompt, answer = self._tokenizer, self.prompt, self.answer
+        if self._stops and (text := tokenizer.cut_at_stop(prompt, answer, self._stops)) is not None:
+            return Ending(FinishReason.STOP, text)
+        if (text := tokenizer.cut_after_code(self.request.prompt, prompt, answer)) is not None:
+            return Ending(FinishReason.CODE if tokenizer.style is PromptStyle.CHAT else FinishReason.STOP, text)
+        return None
 
     def reply(self, reason: FinishReason, text: str | None = None) -> Reply:
         """The reply with the tokens so far. `text` replaces their text."""
         text = self._tokenizer.whole_text(self.prompt, self.answer) if text is None else text
         reply = self._tokenizer.to_reply(self.request, self.prompt, self.answer, text, reason)
-        return with_full_context(reply, self._limit)
+        return with_full_context(reply, self._rule.limit)
 
 
 def extend(sequences: Sequence[TokenSequence], logits: Any, tokenizer: PromptTokenizer) -> None:

@@ -14,8 +14,9 @@ from halo_forge.comparison.cut_answers import chosen_limit, cut_counts
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import pluralise
 from halo_forge.results.caveats import caveats_of
+from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import Result
-from halo_forge.results.token_limits import higher_limit
+from halo_forge.results.token_limits import can_finish, higher_limit
 from halo_forge.results.tries import first_try
 
 _COMMAND = re.compile(r" `(halo-forge [^`]*)`[.,] ?")
@@ -60,6 +61,10 @@ def _step(result: Result) -> str:
     if kinds.isdisjoint(("cut_off", "only_reasoning")):
         return f"measure {result.name} with a longer context{' or a higher cap' if 'output_cap' in kinds else ''}"
     option = shlex.join(word for pair in higher_limit(result).items() for word in pair)
+    if not can_finish(result):
+        option += " --fresh"
+    if not is_generated(result.run):
+        return f"repeat the benchmark run that wrote {result.setting('samples_file', 'name')} with {option}"
     if "looks" in result.run and "part_of" not in result.run:
         return f"repeat benchmark decide with {option}"
     path = str(result.setting("part_of") or result.path)

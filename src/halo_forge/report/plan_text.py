@@ -110,6 +110,8 @@ def _token_rows(plan: DryRun) -> Iterator[_Row]:
     if plan.typical is not None:
         yield "typically", _typical_usage_text(plan.typical, plan)
     yield "tokens", _tokens_text(plan)
+    if any(run.engine.may_exceed_limit for run in plan.runs):
+        yield "limit", "if the service throttles the default token limit, it decides the length; --max-tokens binds it"
     if plan.cost is not None:
         yield "cost", _cost_text(plan)
     elif len(plan.runs) == 1 and plan.runs[0].engine.name == "openai":

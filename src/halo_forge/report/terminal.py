@@ -26,9 +26,10 @@ from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.caveats import caveats_of, step_limit_advice
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.failure_facts import Fact, count_facts
+from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
 from halo_forge.results.stages import is_greedy
-from halo_forge.results.token_limits import has_cut_thinking, higher_limit
+from halo_forge.results.token_limits import can_finish, has_cut_thinking, higher_limit
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Outcome
 from halo_forge.types.episode import Ending
@@ -101,11 +102,15 @@ def next_steps(
     """
     if result.total_missing:  # the caveat already says how to resume, which is the only sensible next step
         return
-    judged, sampling = result.samples.total, result.run.get("sampling")
+    judged, sampling = result.samples.total, result.run["sampling"] if is_generated(result.run) else None
     if rerun and sampling is not None:  # otherwise the samples came from a file
         is_code_cut = any(caveat.option == "--max-tokens" for caveat in result.caveats)
         if has_cut_thinking(result) or (is_code_cut and (result.samples.cut or 0) > _CUT_THRESHOLD * judged):
-            yield "finish the answers that were cut; the others are kept", rerun(higher_limit(result))
+            command = rerun(higher_limit(result))
+            if can_finish(result):
+                yield "finish the answers that were cut; the others are kept", command
+            else:
+                yield "start over with more room, since the cut answers cannot be continued", f"{command} --fresh"
     if rerun and result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
         doubled_steps = 2 * result.setting("sampling", "agent", "max_steps")

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.early_stop import FENCE_AND_LINE_BREAK, ProgramEnd
 from halo_forge.results.answer_faults import has_completion_prompts
+from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import AfterCode
 from halo_forge.types import JSONObject, Problem, Sample, SampleForm
 
@@ -22,7 +23,7 @@ _TOKEN_LIKE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+
 def could_stop_after_code(run: JSONObject) -> bool:
     """Whether a run with these settings did not use ``--stop-after-code``, but could have."""
     sampling = run.get("sampling")
-    if not sampling or "protocol" in run or has_completion_prompts(run):
+    if not sampling or not is_generated(run) or "protocol" in run or has_completion_prompts(run):
         return False
     return not sampling.get("stop_after_code") and "agent" not in sampling
 

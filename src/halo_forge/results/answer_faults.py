@@ -18,7 +18,7 @@ from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.errors import option_of
 from halo_forge.models.messages import as_object
-from halo_forge.results.revisions import prompt_revision_of
+from halo_forge.results.revisions import is_generated, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
 from halo_forge.types import (
@@ -196,7 +196,7 @@ def has_completion_prompts(run: JSONObject) -> bool:
 
 def remedy(fault: AnswerFault, result: Result) -> str:
     """What to do about a fault that many of a result's samples have."""
-    if "sampling" not in result.run:  # the samples came from a file
+    if not is_generated(result.run):  # the samples came from a file
         if fault is AnswerFault.CHAT_AS_COMPLETION:
             return "other harnesses would append them to the prompt, so store them under the key 'solution'"
         return "check the prompts with which they were generated, or let benchmark run generate them"

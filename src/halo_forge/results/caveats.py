@@ -19,7 +19,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.results import answer_faults
 from halo_forge.results.answer_faults import AnswerFault, has_completion_prompts
-from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, rejudging_option
+from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, is_generated, rejudging_option
 from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, by_frequency
@@ -70,7 +70,8 @@ class _JudgedRun:
 
 def has_sampling_options(run: JSONObject) -> bool:
     """Whether options control a run's sampling, which they don't for a file of samples or a Python function."""
-    return isinstance(run.get("sampling"), dict) and as_object(run.get("model")).get("engine") != "function"
+    is_function = as_object(run.get("model")).get("engine") == "function"
+    return isinstance(run.get("sampling"), dict) and is_generated(run) and not is_function
 
 
 def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> Iterator[Caveat]:
@@ -149,7 +150,7 @@ def _mixed_revisions(run: _JudgedRun) -> Iterator[Caveat]:
     if len(run.result.judge_revisions) > 1:
         what = f"the verdicts come from {describe_judges(run.result)}, which may judge the same answer differently"
         advice = f"repeat the command that judged them with {rejudging_option(run.result)}"
-        if "sampling" in run.result.run:
+        if is_generated(run.result.run):
             advice += ", or give the samples to benchmark score"  # a training has no --rejudge
         elif "samples_file" not in run.result.run:  # only lines were read, and --fresh may generate them again
             advice = "give the samples to benchmark score"
@@ -177,7 +178,7 @@ def _refused(run: _JudgedRun) -> Iterator[Caveat]:
     rate = mean_pass_at_k([(n, c) for n, c in counts_without_refused if n], 1).value
     if rate is not None:
         what += f"; without them, pass@1 is {rate:.1%}"
-    remedy = "add --retry-refused (in a training, --fresh)" if "sampling" in run.result.run else "sample them again"
+    remedy = "add --retry-refused (in a training, --fresh)" if is_generated(run.result.run) else "sample them again"
     yield _on_samples("refused", affected, what, f"if the server is at fault, fix it, and {remedy}")
 
 
@@ -429,7 +430,7 @@ def step_limit_advice(result: Result) -> str:
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if most problems have identical samples, which suggests a cache or a server that ignores settings."""
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
-    if not has_sampling_options(run.result.run):
+    if not isinstance(sampling, dict) or run.result.setting("model", "engine") == "function":
         return
 
     def should_vary(problem: Problem) -> bool:

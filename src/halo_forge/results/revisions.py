@@ -24,6 +24,11 @@ MIXED_REVISIONS, OTHER_REVISION = "mixed_revisions", "other_revision"  # kinds o
 _SAMPLES = ".samples.jsonl"
 
 
+def is_generated(run: Mapping[str, Any]) -> bool:
+    """Whether the run asked a model itself. One that judges another run's samples only repeats that one's settings."""
+    return "sampling" in run and "samples_file" not in run
+
+
 def prompt_revision_of(run: Mapping[str, Any]) -> int | None:
     """The revision of the prompts in a run's settings; ``None`` if halo-forge did not prompt the model."""
     sampling = run.get("sampling")
@@ -55,7 +60,7 @@ def describe_judges(result: Result) -> str:
 
 def rejudging_option(result: Result) -> str:
     """The option that makes the result's original command judge all samples again."""
-    return "--rejudge" if "sampling" in result.run else "--fresh"  # without "sampling", the samples came from a file
+    return "--rejudge" if is_generated(result.run) else "--fresh"
 
 
 def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
@@ -79,7 +84,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     samples = _samples_file(result)
     if samples is None:
         return "its samples were not found, so measure it again with this installation"
-    condition = ", if that was benchmark run" if "sampling" in result.run else ""  # a training has no --rejudge
+    condition = ", if that was benchmark run" if is_generated(result.run) else ""  # a training has no --rejudge
     repeat = f"repeat its command with {rejudging_option(result)}{condition}"
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument(result, compared)
@@ -91,7 +96,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if gives_other_result or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
-    return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
+    return f"to judge it again, run {command}" + (f", or {repeat}" if is_generated(result.run) else "")
 
 
 def _samples_file(result: Result) -> str | None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import threading
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -27,29 +26,15 @@ from halo_forge.runs.outputs import Outputs, result_file, to_human_eval
 from halo_forge.runs.resume import Resumption, started_run
 from halo_forge.runs.reuse import reworded_problems
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
+from halo_forge.runs.sample_origin import origin_of
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
-from halo_forge.store.ownership import read_document
 from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.plan import EnginePlan, RunPlan
-
-_SAMPLES_OF_RUN = re.compile(r"(?P<run>.*)\.samples\.jsonl(?P<backup>(\.old-\d+)?)(\.gz)?")
-
-
-def _model_of_run(samples: str) -> str | None:
-    """The name of the model, if `samples` is the file of a run whose result or settings are in the same folder."""
-    if (parts := _SAMPLES_OF_RUN.fullmatch(samples)) is None:
-        return None
-    for suffix in (".json", "", ".pending.jsonl", ".run.json"):  # a result such as v1.5 has no .json
-        with contextlib.suppress(OSError, ValueError):
-            match read_document(Path(parts["run"] + suffix + parts["backup"])):
-                case {"run": {"model": {"name": str(name)}}} | {"model": {"name": str(name)}}:
-                    return name
-    return None
 
 
 def _is_run_of(result: Path, samples_name: str) -> bool:
@@ -67,6 +52,7 @@ class FromFile:
         given_path = str(spec.samples_file)
         self._path = given_path.rstrip("/") or given_path  # a folder may be typed with a slash at its end
         self._name = Path(os.path.abspath(given_path)).name  # "." has a name too
+        self.origin = origin_of(self._path)
         self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
         if not _is_run_of(self.output, self._name):  # earlier releases left the name of "." out of the result's
             self.output = result_file(spec.output, chosen.run_name(stem(self._name)))
@@ -165,18 +151,14 @@ class FromFile:
 
     def description(self) -> JSONObject:
         """The model's description for the result: its name, and the model name in SWE-bench predictions, if any."""
-        described = {"name": _model_of_run(self._path) or _model_of_run(os.path.realpath(self._path)) or self._name}
+        described = {"name": self._name, **self.origin.model}
         if predicted_by := next(iter(self.model_names.values()), None):
             described[MODEL_KEY] = predicted_by
         return described
 
     def notes_on_prompts(self) -> tuple[Note, ...]:
         """Say if the samples are those of a run that had other prompts."""
-        reworded = []
-        if parts := _SAMPLES_OF_RUN.fullmatch(self._path):
-            with contextlib.suppress(OSError, ValueError, LookupError):
-                identity = as_object(read_document(Path(f"{parts['run']}.run.json{parts['backup']}")))
-                reworded = reworded_problems(self._problems.problems, stored_hashes(identity))
+        reworded = reworded_problems(self._problems.problems, stored_hashes(self.origin.identity))
         if not reworded:
             return ()
         problems = f"{pluralise(len(reworded), 'problem')}, such as {quote(reworded[0])}"
@@ -210,7 +192,7 @@ class FileWork(RunWork):
         settings = {**file.settings(), **judging.identity(), **chosen.shard_settings}
         return cls(
             judging=judging,
-            settings=settings,
+            settings=settings | file.origin.settings,
             outputs=Outputs.declared(spec, file.output, judging.problems.problems),
             resumption=file.resumption(settings, judging.problems),
             scope=file.scope,
@@ -228,7 +210,7 @@ class FileWork(RunWork):
         with session.noting_kept_work(), self.file.unjudged(store, counts) as work, session.monitor:
             failure = judge_all(self.judging, store, counts, work, session.listener, session.cancel)
         notes = (*self.file.notes_on_prompts(), *self._notes_on_instances())
-        return WorkDone(self.file.description(), failure, model_names=self.file.model_names, notes=notes)
+        return WorkDone(self.file.description(), failure, self.file.origin.caveats, self.file.model_names, notes)
 
     def _notes_on_instances(self) -> tuple[Note, ...]:
         """Explain a low official SWE-bench rate, if the predictions cover only some of the instances."""

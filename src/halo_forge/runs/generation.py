@@ -11,7 +11,6 @@ from itertools import islice
 
 from halo_forge.errors import EngineError, EngineUnfit, pluralise
 from halo_forge.models.base import (
-    SHORT_LIMIT,
     ContinuesAnswers,
     Engine,
     GenerationRequest,
@@ -25,6 +24,7 @@ from halo_forge.models.base import (
 )
 from halo_forge.models.prompt_style import prompt_choice
 from halo_forge.models.registry import with_fallback
+from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
 from halo_forge.problems import ProblemSet
 from halo_forge.report.plan_text import format_episodes
 from halo_forge.results.answer_faults import has_completion_prompts
@@ -239,7 +239,12 @@ class Generation:
             is_chat=self._is_chat,
             needs_fresh=isinstance(spec, PhaseSpec),
         )
-        if limit <= SHORT_LIMIT or request.solver.agent or self._store.cut or request.source.engine == "scripted":
+        if (
+            limit <= USUAL_ANSWER_TOKENS
+            or request.solver.agent
+            or self._store.cut
+            or request.source.engine == "scripted"
+        ):
             return generate
 
         first = [(missing.problem.id, missing.first_index) for missing in islice(self._missing(scope), FIRST_ANSWERS)]

@@ -15,6 +15,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.function import FUNCTION_OWNED_SETTINGS
 from halo_forge.models.messages import as_object
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request, find_model
+from halo_forge.models.token_limit import TokenLimit
 from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.results.token_limits import MAX_TOKENS_GIVEN
@@ -116,7 +117,7 @@ class ModelRequest:
             sampling = replace(sampling, max_tokens=stored_gap_limit(outputs) or usual.max_tokens)
         # A decision chooses the limit for both of its models, and finishes the cut answers of a run that it reuses.
         if not isinstance(spec, StageSpec) and (limit := stored_default_limit(spec, outputs)):
-            sampling = replace(sampling, max_tokens=limit, think_room=None)
+            sampling = sampling.with_limit(TokenLimit(limit, spec.think_budget))
         return replace(self, sampling=sampling)
 
     def settings(self) -> JSONObject:

@@ -11,9 +11,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from halo_forge._util.privacy import without_home
+from halo_forge.errors import EngineError, StoreError
 from halo_forge.models.adapter_caveats import adapter_caveats
 from halo_forge.models.base import Sampler, ServesWeights, capabilities
 from halo_forge.problems import ProblemSet
+from halo_forge.results.token_limits import CANNOT_CONTINUE
 from halo_forge.runs import identity, reuse
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
@@ -27,11 +29,12 @@ from halo_forge.runs.opened_model import OpenedModel
 from halo_forge.runs.outputs import Outputs, to_human_eval
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.resume import Resumption, stored_source
-from halo_forge.runs.spec import StageSpec
+from halo_forge.runs.spec import PhaseSpec, StageSpec
+from halo_forge.runs.token_limit import cannot_finish
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.store import JudgedSample, RunStore, Scope
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.types import Caveat, JSONObject
+from halo_forge.types import Caveat, FinishReason, JSONObject
 from halo_forge.types.events import Listener, Note
 
 _STOPPED_IN_LATER_TRY = "stopped: all first tries and the later ones so far are kept"
@@ -100,7 +103,31 @@ class ModelWork(RunWork):
         if self.model.request.spec.max_tries > 1 and failure is None:
             with noting_a_stop(session.listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {session.hint}"):
                 failure = generation.try_again(scope)
-        return WorkDone(generation.model.description(session.store), failure, tuple(self.caveats(session.store)))
+
+        model = generation.model.description(session.store)
+        if failure is None and self._cannot_finish(generation.model, session.store):
+            model[CANNOT_CONTINUE] = True
+        return WorkDone(model, failure, tuple(self.caveats(session.store)))
+
+    def _cannot_finish(self, model: OpenedModel, store: RunStore) -> bool:
+        """Whether the run has cut answers that a higher limit would not finish. The result's advice depends on that."""
+        request = model.request
+        if request.solver.agent is not None or isinstance(request.spec, PhaseSpec) or model.engine.info.deterministic:
+            return False
+        if (known := store.identity["model"].get(CANNOT_CONTINUE)) is not None:
+            return bool(known)
+
+        failed = (one.sample for one in self.judgeable.of(store.read_judged()) if not one.verdict.passed)
+        cut = next((s for s in failed if s.finish_reason is FinishReason.LENGTH and not s.is_cut_before_limit), None)
+        if cut is None:
+            return False
+        problem = next(problem for problem in self.problems.problems if problem.id == cut.problem_id)
+        try:
+            cannot = cannot_finish(model.engine, request.sampling, problem, cut)
+            store.update_identity({**store.identity, "model": {**store.identity["model"], CANNOT_CONTINUE: cannot}})
+        except (EngineError, StoreError):  # advice is no reason to lose a finished run's result
+            return False
+        return cannot
 
     def caveats(self, store: RunStore) -> Iterator[Caveat]:
         """Whether the model has learned the problems, and why the samples may not be those of the named model."""

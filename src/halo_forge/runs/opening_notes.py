@@ -12,7 +12,6 @@ from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import SERVER
-from halo_forge.results.token_limits import TokenLimits
 from halo_forge.store import RunStore
 from halo_forge.types.events import Note
 from halo_forge.version import PROMPT_REVISION
@@ -45,7 +44,7 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
             yield Note(f"WARNING: {choice.warning}", alarming=True)
     if settings.prompt_revision != new.prompt_revision:
         yield kept_revision_note(settings.prompt_revision)
-    kept, usual = (TokenLimits(one.max_tokens, one.think_budget, one.think_room) for one in (settings, new))
+    kept, usual = settings.limit, new.limit
     if kept != usual and "max_tokens" not in (settings.left_to_server or ()):
         yield Note(f"note: the stored run keeps --max-tokens {kept.max_tokens}; --fresh gives {usual}")
 

@@ -13,8 +13,9 @@ from dataclasses import astuple, dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from halo_forge.models.base import SHORT_LIMIT, SamplingSettings
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.registry import EngineRequest, ModelSource
+from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
 from halo_forge.problems.base import inferred_languages
 from halo_forge.runs.precision import ALPHA, half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
@@ -180,20 +181,24 @@ class Workload:
         if self.agent is not None or callable(self.spec.model):
             return
         references = [(p, estimated_tokens(p.solution)) for p in self.problems if p.solution is not None]
-        if too_long := [(p, tokens) for p, tokens in references if tokens > self.sampling.of(p).max_tokens]:
+        if too_long := [(p, tokens) for p, tokens in references if tokens > self._code_limit(p)]:
             longest, tokens = max(too_long, key=lambda pair: pair[1])
             has_own_limit = longest.sampling.max_tokens is not None
             advice = "raise its max_tokens" if has_own_limit else f"give --max-tokens {suitable_max_tokens(tokens)}"
             yield (
                 f"references longer than the token limit: about {len(too_long)} of {len(references)} ('{longest.id}' "
-                f"has about {tokens:,} tokens, and the limit is {self.sampling.of(longest).max_tokens:,}); "
+                f"has about {tokens:,} tokens, and the limit is {self._code_limit(longest):,}); "
                 f"a right answer may be cut off, so {advice}"
             )
+
+    def _code_limit(self, problem: Problem) -> int:
+        sampling = self.sampling.of(problem)
+        return sampling.max_total_tokens - (sampling.think_budget or 0)
 
     def _needed_room(self, problem: Problem) -> int:
         """The tokens that the context should leave for an answer. The default limit is more than most answers need."""
         sampling = self.sampling.of(problem)
-        return sampling.max_total_tokens if sampling.think_room is None else SHORT_LIMIT
+        return USUAL_ANSWER_TOKENS if sampling.limit.is_default else sampling.max_total_tokens
 
     def _long_prompt_warnings(self, lengths: Sequence[int], context: int | None) -> Iterator[str]:
         if context is None:
@@ -223,7 +228,7 @@ def engine_request(
     prompt_bytes = longest_prompt(problems, sampling)
     answer_tokens = longest_answer(problems, sampling)
     # The prompt of a later try also contains all earlier answers, without their thinking, and their feedback.
-    earlier_answer = answer_tokens if sampling.think_room is None else SHORT_LIMIT  # longer ones take from that room
+    earlier_answer = USUAL_ANSWER_TOKENS if sampling.limit.is_default else answer_tokens
     prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * earlier_answer + feedback.MAX_BYTES)
     chosen = spec.chosen_sampling()
     return EngineRequest(

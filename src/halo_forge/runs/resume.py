@@ -19,7 +19,7 @@ from halo_forge.errors import JudgedDifferently, StoreError
 from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
-from halo_forge.results.token_limits import TokenLimits
+from halo_forge.results.token_limits import limit_of
 from halo_forge.runs import reuse, step_limit
 from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.identity import ASKED, FORMAT, JUDGED, Hashes, RunIdentity, stored_hashes
@@ -91,7 +91,7 @@ def stored_gap_limit(outputs: Iterable[Path]) -> int | None:
 def stored_default_limit(spec: RunSpec, outputs: Iterable[Path]) -> int | None:
     """The default token limit of an earlier version, if one of these runs has it and `spec` asks for no other."""
     for output in () if spec.fresh or spec.max_tokens is not None else outputs:
-        limits = TokenLimits.of(started_run(RunFiles.of(output)))
+        limits = limit_of(started_run(RunFiles.of(output)))
         if limits is not None and limits.is_former_default and limits.think_budget == spec.think_budget:
             return limits.max_tokens
     return None
@@ -165,7 +165,8 @@ class Resumption:
             rise = f"the step limit rises from {step_limit.step_limit(self.stored)} to {self.spec.max_steps}"
             listener(Note(f"{rise}: the episodes that reached it continue, and the others are kept"))
         if self.higher_limit is not None:
-            rise = f"the token limit rises from {self.higher_limit.old} to {self.higher_limit.new}"
+            old, new = self.higher_limit.old, self.higher_limit.new
+            rise = f"the token limit {'rises' if new.total > old.total else 'changes'} from {old} to {new}"
             listener(Note(f"{rise}: the answers that were cut are finished, and the others are kept"))
         return store
 

@@ -25,9 +25,10 @@ from halo_forge.answers.protocols import find_protocol
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import UserError, option_of
 from halo_forge.judge.client import default_workers
-from halo_forge.models.base import ANSWER_TOKENS, SHORT_LIMIT, ReasoningEffort, SamplingSettings, is_url
+from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.fim import parse_template
 from halo_forge.models.function import ModelFunction
+from halo_forge.models.token_limit import ANSWER_TOKENS
 from halo_forge.runs.fields import (
     SCRIPTED,
     PathName,
@@ -56,7 +57,8 @@ from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 DEFAULT_SAMPLES = 20
 MAX_SAMPLES = 1_000_000
 ONE_LINE_MAX_TOKENS = 64  # for fill-in-the-middle, if every reference is a single line
-GAP_LIMITS = (ONE_LINE_MAX_TOKENS, SHORT_LIMIT)  # both defaults of fill-in-the-middle
+GAP_MAX_TOKENS = 512
+GAP_LIMITS = (ONE_LINE_MAX_TOKENS, GAP_MAX_TOKENS)  # both defaults of fill-in-the-middle
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price <= 1e9, "give US dollars for a million tokens, 0 to 1e9", "is not valid")
 _VALID_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
@@ -395,7 +397,7 @@ class RunSpec(RunSettings, frozen=True):
         if self.max_tokens is None and is_one_line and not any(p.is_tree for p in problems):
             defaults["max_tokens"] = ONE_LINE_MAX_TOKENS
         elif self.max_tokens is None and self.protocol is None:
-            defaults["max_tokens"] = SHORT_LIMIT
+            defaults["max_tokens"] = GAP_MAX_TOKENS
         return type(self)(**{**dict(self), **defaults})
 
     def command_line(self) -> list[str] | None:

@@ -13,12 +13,14 @@ from dataclasses import dataclass, replace
 
 from halo_forge.errors import NeedsNewRun, StoreError, quote_path
 from halo_forge.models.base import ContinuesAnswers, Engine, GenerationRequest, Sampler, SamplingSettings
-from halo_forge.results.token_limits import LIMIT_KEYS, MAX_TOKENS_GIVEN, TokenLimits
+from halo_forge.models.token_limit import TokenLimit
+from halo_forge.results.answer_faults import has_completion_prompts
+from halo_forge.results.token_limits import LIMIT_KEYS, MAX_TOKENS_GIVEN, limit_of
 from halo_forge.runs.pipeline import generate_requested
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import RunFiles
 from halo_forge.store.reopening import stored_samples
-from halo_forge.types import FinishReason, JSONObject, Problem, Sample, thinking
+from halo_forge.types import FinishReason, JSONObject, Problem, PromptStyle, Sample, thinking
 
 _WHY_NEW_RUN = "and drawing it again would favour short answers; start a new run with another --output, or --fresh"
 
@@ -32,23 +34,25 @@ class HigherLimit:
         closes_thinking: whether the engine has closed the thinking that used up the old ``--think-budget``.
     """
 
-    old: TokenLimits
-    new: TokenLimits
+    old: TokenLimit
+    new: TokenLimit
     problems: Mapping[str, Problem]
     closes_thinking: bool = False
+    is_chat: bool = True
 
     @classmethod
     def between(
         cls, stored: JSONObject, requested: JSONObject, problems: Iterable[Problem], *, closes_thinking: bool
     ) -> HigherLimit | None:
         """The rise between the settings of two runs, if there is one. An episode can't be continued within a reply."""
-        old, new = TokenLimits.of(stored), TokenLimits.of(requested)
+        old, new = limit_of(stored), limit_of(requested)
         if old is None or new is None or "agent" in stored["sampling"]:
             return None
         is_higher = new.max_tokens > old.max_tokens or new.total >= old.total
         if not is_higher or new == old:
             return None
-        return cls(old, new, {problem.id: problem for problem in problems}, closes_thinking)
+        by_id = {problem.id: problem for problem in problems}
+        return cls(old, new, by_id, closes_thinking, is_chat=not has_completion_prompts(stored))
 
     def start_of(self, sample: Sample) -> Sample | None:
         """The part of a stored sample from which it continues; ``None`` if the sample stays as it is."""
@@ -69,7 +73,7 @@ class HigherLimit:
             old, new = (self._settings(limits, sample) for limits in (self.old, self.new))
             tokens = min(sample.n_tokens or 0, old.max_total_tokens)
             thought = min(_thought(sample), old.think_budget or tokens)
-            if tokens > new.token_limit(thinks=sample.thinks) or thought > (new.think_budget or thought):
+            if tokens > new.max_total_tokens or thought > (new.think_budget or thought):
                 what = f"its answer to '{sample.problem_id}' has {tokens:,} tokens already"
                 raise self._refusal(files, f"{what}; give a higher limit, or another --output")
 
@@ -77,12 +81,14 @@ class HigherLimit:
         """Raise `StoreError` unless `engine` can finish the cut answers."""
         for start in filter(None, map(self.start_of, _all_samples(files))):
             problem = self.problems.get(start.problem_id) or next(iter(self.problems.values()))
-            if not (_is_reproducible(engine, settings.of(problem)) or _continues(engine, settings, problem, start)):
+            if cannot_finish(engine, settings, problem, start):
                 raise self._refusal(files, _cannot_continue(engine, start))
 
-    def _settings(self, limits: TokenLimits, sample: Sample) -> SamplingSettings:
+    def _settings(self, limits: TokenLimit, sample: Sample) -> SamplingSettings:
         problem = self.problems.get(sample.problem_id)
-        return limits.settings if problem is None else limits.settings.of(problem)
+        style = PromptStyle.CHAT if self.is_chat or sample.thinks else PromptStyle.COMPLETION
+        settings = SamplingSettings(prompt_style=style).with_limit(limits)
+        return settings if problem is None else settings.of(problem)
 
     def _refusal(self, files: RunFiles, why: str) -> StoreError:
         return StoreError(f"{quote_path(str(files.result))} cannot continue at a token limit of {self.new}: {why}")
@@ -122,6 +128,11 @@ def generate_or_finish(
     yield from unchanged
 
 
+def cannot_finish(engine: Engine | Sampler, settings: SamplingSettings, problem: Problem, cut: Sample) -> bool:
+    """Whether a higher limit would be refused for this cut sample. A server is tested with a few tokens."""
+    return not (_is_reproducible(engine, settings.of(problem)) or _continues(engine, settings, problem, cut))
+
+
 def _continues(engine: Engine | Sampler, settings: SamplingSettings, problem: Problem, cut: Sample) -> bool:
     is_known = bool(cut.n_tokens and (cut.text or cut.token_ids))
     return is_known and isinstance(engine, ContinuesAnswers) and engine.can_continue(prompt_for(problem, settings))
@@ -137,7 +148,7 @@ def _cannot_continue(engine: Engine | Sampler, cut: Sample) -> str:
 
 
 def _has_room(sample: Sample, settings: SamplingSettings) -> bool:
-    return (sample.n_tokens or 0) < settings.token_limit(thinks=sample.thinks)
+    return (sample.n_tokens or 0) < (settings.limit.total if sample.thinks else settings.max_total_tokens)
 
 
 def _thought(sample: Sample) -> int:

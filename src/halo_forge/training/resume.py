@@ -16,7 +16,7 @@ from pathlib import Path
 
 from halo_forge.errors import StoreError
 from halo_forge.models.directories import Checkpoint, has_whole_weights, model_directory
-from halo_forge.results.token_limits import TokenLimits
+from halo_forge.results.token_limits import limit_of
 from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.reuse import content_of
 from halo_forge.runs.spec import RunSettings
@@ -256,7 +256,7 @@ def _in_current_format(stored: JSONObject, paths: RunPaths) -> JSONObject:
     first_phases = (
         read_identity(RunFiles.of(result)) or {} for result in (paths.baseline, paths.base_dev, paths.cycle(1).samples)
     )
-    limits = next(filter(None, map(TokenLimits.of, first_phases)), None)
+    limits = next(filter(None, map(limit_of, first_phases)), None)
     if limits is None or not limits.is_former_default or limits.think_budget is not None:
         return stored
     limit = {"max_tokens": limits.max_tokens}

@@ -25,6 +25,7 @@ class Download:
     directory: str
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class EnginePlan:
     """The engine that will run a model. `context` is its context length in tokens."""
@@ -32,6 +33,7 @@ class EnginePlan:
     name: str
     device: str | None = None
     context: int | None = None
+    may_exceed_limit: bool = False  # see `Capabilities`
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,9 @@ from typing import Any
 
 import pytest
 
+from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.errors import Cancelled
+from halo_forge.report.cut_text import how_to_finish
 from halo_forge.results.schema import Result
 from support.running import RIGHT, WRONG, files_in, plan, read_json, read_lines, refusal, run, write_problems
 from support.serving import Act, answer, serving
@@ -42,9 +44,9 @@ def test_a_problems_own_limit_includes_the_thinking() -> None:
     assert asked(Writer(prose(100))).tokens.completion == 50
 
 
-def test_an_answer_without_thinking_ends_at_its_own_limit() -> None:
+def test_an_answer_without_thinking_has_the_same_room() -> None:
     writers = [Writer(), Writer(said=prose(5000))]  # the first answer shows that the template opens no thinking
-    assert asked(lambda number, body: writers[number](number, body), samples=2, concurrency=1).tokens.truncated == 1
+    assert asked(lambda number, body: writers[number](number, body), samples=2, concurrency=1).tokens.completion == 5004
 
 
 @pytest.mark.parametrize("part", ["thought", "said"])
@@ -64,7 +66,7 @@ def test_a_loop_is_ended_and_is_no_cut_answer(part: str) -> None:
         (400, "Invalid max_tokens value, the valid range of max_tokens is [1, {cap}]"),
         (400, "maxOutputTokens value of {asked} but the supported range is from 1 (inclusive) to 1025 (exclusive)"),
         (400, "The prompt and {asked} new tokens exceed the context window"),
-        (429, "Request too large for gpt-4o on tokens per min (TPM): Limit 1100, Requested {asked}."),
+        (413, "Request too large for m on tokens per minute (TPM): Limit 1100, Requested {asked}."),
     ],
 )
 def test_the_default_limit_adapts_to_a_servers_cap(status: int, message: str) -> None:
@@ -72,6 +74,11 @@ def test_the_default_limit_adapts_to_a_servers_cap(status: int, message: str) ->
     assert result.tokens.completion == 1024
     assert result.samples.cut == 1
     assert kinds(result) == ["output_cap"]
+
+
+def test_a_quota_below_the_default_limit_cuts_no_answer() -> None:
+    too_large = (429, "Request too large for gpt-4o on tokens per min (TPM): Limit 1100, Requested {asked}.")
+    assert asked(Writer(prose(2000), cap=1024, refusal=too_large)).passed == 1
 
 
 def test_an_explicit_limit_above_a_servers_cap_is_refused() -> None:
@@ -105,7 +112,7 @@ def test_a_higher_limit_continues_the_thinking_or_the_answer(cut_at: int, higher
     assert sample["text"] == LONG_ANSWER
     assert result.tokens.completion == 404
     assert result.tokens.prompt == PROMPT_TOKENS
-    assert writer.tokens < 404 + 50  # a few tokens test the server
+    assert writer.tokens < 404 + 2 * 50  # in each session, a few tokens test the server
     assert "r.cut.jsonl" not in files_in()
 
 
@@ -134,6 +141,28 @@ def test_a_sampled_answer_is_never_drawn_again() -> None:
     before = {name: Path(name).read_bytes() for name in files_in()}
     assert "drawing it again would favour short answers" in refusal(asked, writer)
     assert {name: Path(name).read_bytes() for name in files_in()} == before
+
+
+@pytest.mark.parametrize("continues", [True, False])
+def test_the_advice_starts_over_only_if_the_server_cannot_continue(continues: bool) -> None:
+    result = asked(Writer(prose(200), continues=continues), max_tokens=50)
+    assert ("--fresh" in how_to_finish([result])) is not continues
+
+
+def test_judging_a_runs_samples_again_keeps_what_it_knew() -> None:
+    first = asked(Writer(prose(100), prose(2000), cap=1024), temperature=0.3)
+    again, _ = run(model=None, samples=None, samples_file="r.samples.jsonl", limit=1, output="again.json")
+    assert read_json("again.json")["run"]["sampling"] == read_json("r.json")["run"]["sampling"]
+    assert cut_counts(again) == cut_counts(first) == {"a": 1}
+    assert kinds(again) == kinds(first)
+    assert read_lines("again.samples.jsonl")[0]["reasoning"] == prose(100)
+
+
+def test_an_answer_that_low_credit_cuts_stops_the_run_and_is_no_failure() -> None:
+    poor = (402, "You asked for {asked} tokens, but can only afford {cap}.")
+    assert asked(Writer(cap=900, refusal=poor), output="short.json").passed == 1
+    assert "add credit" in refusal(asked, Writer(prose(1500), cap=900, refusal=poor))
+    assert asked(Writer(prose(1500))).passed == 1
 
 
 def test_a_limit_that_would_cut_stored_thinking_is_refused() -> None:

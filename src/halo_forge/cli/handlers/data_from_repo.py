@@ -11,10 +11,11 @@ from halo_forge.data.from_repo.build import make_set
 from halo_forge.data.from_repo.folder import LEFT_OUT_FILE
 from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.errors import pluralise
-from halo_forge.models.base import ANSWER_TOKENS, SHORT_LIMIT
+from halo_forge.models.token_limit import ANSWER_TOKENS, USUAL_ANSWER_TOKENS
 from halo_forge.problems import load_problems
 from halo_forge.report.terminal import plain_table
 from halo_forge.runs.planning import estimated_tokens, suitable_max_tokens
+from halo_forge.runs.spec import GAP_MAX_TOKENS
 
 
 def from_repo(options: FromRepoOptions) -> int:
@@ -55,11 +56,11 @@ def _suggest_run(name: str) -> None:
     problems = load_problems(name).problems
     original_tokens = max(estimated_tokens(problem.solution or "") for problem in problems)
     prompt_tokens = max(estimated_tokens(problem.prompt) for problem in problems)
-    max_tokens = max(SHORT_LIMIT, suitable_max_tokens(original_tokens))
+    max_tokens = max(USUAL_ANSWER_TOKENS, suitable_max_tokens(original_tokens))
     context = prompt_tokens + max_tokens
     sizes = f"the longest original has about {original_tokens:,} tokens; a server needs a context of about {context:,}"
     command = f"{program()} benchmark run --model MODEL --prompts {shlex.quote(name)}"
-    if max_tokens > (ANSWER_TOKENS if problems[0].suffix is None else SHORT_LIMIT):
+    if max_tokens > (ANSWER_TOKENS if problems[0].suffix is None else GAP_MAX_TOKENS):
         command += f" --max-tokens {max_tokens}"
     out().print(f"{sizes}\n\nnext     {command}", soft_wrap=True)
 

@@ -51,11 +51,9 @@ from halo_forge._util.verbose import show_once
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused, convert_errors
 from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
-    ANSWER_TOKENS,
     LLAMACPP_NAMES,
     LLAMACPP_SAMPLER_ORDER,
     OFF_VALUES,
-    SHORT_LIMIT,
     Capabilities,
     ModelInfo,
     Placement,
@@ -72,6 +70,7 @@ from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
 from halo_forge.models.request_pool import ThreadRequestPool
+from halo_forge.models.token_limit import ANSWER_TOKENS, USUAL_ANSWER_TOKENS
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, thinking
 
 _log = logging.getLogger(__name__)
@@ -133,7 +132,7 @@ class LlamaCppEngine:
         self._style = self.prompt_choice.style
         # A conversation keeps its slot, and the user's build takes a budget only for a whole answer.
         can_grow = not settings.reuses_prompts and (build.is_pinned or settings.think_budget is None)
-        first_answer = ANSWER_TOKENS if self.prompt_choice.thinking else SHORT_LIMIT
+        first_answer = ANSWER_TOKENS if self.prompt_choice.thinking else USUAL_ANSWER_TOKENS
         first_context = min(self._context, prompting.max_sequence_length(longest_prompt, settings, first_answer))
         context = first_context if can_grow and options.context is None else self._context
         self._plan = self._with_context(ServerPlan(path, options=server_options, gpus=gpus), context)

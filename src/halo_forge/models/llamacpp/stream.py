@@ -8,7 +8,7 @@ from typing import Any
 
 from halo_forge.errors import EngineError
 from halo_forge.models import prompting
-from halo_forge.models.answer_watch import AnswerWatch
+from halo_forge.models.answer_watch import Ending, EndRule
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.remote.failures import reports_broken_call, reports_server_fault
@@ -42,8 +42,7 @@ class Stream:
     settings: SamplingSettings = field(default_factory=SamplingSettings)
     may_grow: bool = False
     missing: int = field(init=False)
-    _watch: AnswerWatch = field(default_factory=AnswerWatch)
-    _has_reasoning: bool = False  # with tools, llama.cpp sends the thinking apart
+    _rule: EndRule = field(init=False)
     _pieces: list[list[str]] = field(init=False)
     _last_end: tuple[int, FinishReason] = (0, FinishReason.UNKNOWN)  # (index, reason); its usage comes next
     _calls: CallReader = field(default_factory=CallReader)  # a request with tools is for one sample
@@ -52,10 +51,11 @@ class Stream:
 
     def __post_init__(self) -> None:
         self.missing = self.request.count
+        self._rule = EndRule(self.settings, self.style)
         self._pieces = [[] for _ in range(self.request.count)]
         if (written := self.request.prompt.written) is not None:
             self._pieces[0].append(written.text)
-            self._watch.add(written.text)
+            self._rule.watch.add(written.text)
 
     def receive(self, chunk: dict[str, Any]) -> None:
         if not self.missing:
@@ -76,7 +76,7 @@ class Stream:
             thought = (choice.get("delta") or {}).get(REASONING_CONTENT)
             if self.ends_early and (text or thought) and (end := self._early_end(thought)) is not None:
                 counts = read_timings(self._timings)
-                self._finish(offset, end[1], Usage(counts.prompt, counts.completion), end[0])
+                self._finish(offset, end.reason, Usage(counts.prompt, counts.completion), end.text)
                 return
             if reason := choice.get("finish_reason"):
                 self._last_end = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
@@ -111,34 +111,23 @@ class Stream:
         has_own_end = self.request.prompt.early_end(self.style) is not None
         return bool(self.stops) or has_own_end or self.settings.ends_loops or self.may_grow
 
-    @property
-    def _limit(self) -> int:
-        return min(
-            self.settings.max_total_tokens, self.settings.token_limit(thinks=self._watch.thinks or self._has_reasoning)
+    def _early_end(self, thought: str | None) -> Ending | None:
+        """How the answer ends with its latest piece, or with the piece `thought`; ``None`` if it continues."""
+        self._rule.watch.add(thought or self._pieces[0][-1])
+        tokens = self.request.prompt.written_tokens + self._timings.get("predicted_n", 0)
+        ends_anyway = tokens >= self.settings.max_total_tokens  # llama.cpp then sends the text that it has held back
+        return self._rule.ending(
+            self._end_of_code, tokens=None if ends_anyway else tokens, may_be_thinking=bool(thought)
         )
 
-    def _early_end(self, thought: str | None) -> tuple[str, FinishReason] | None:
-        """The answer's text and why it ends, if it ends with its latest piece, or with the piece `thought`."""
+    def _end_of_code(self) -> Ending | None:
+        """The answer's end, if its last piece completed a stop sequence or its program."""
         (pieces,) = self._pieces
-        self._has_reasoning |= bool(thought)
-        self._watch.add(thought or pieces[-1])
-        if not (thought or self._watch.is_thinking) and (end := self._end_of_code(pieces)) is not None:
-            return end
-        is_completion = self.style is not PromptStyle.CHAT
-        if self.settings.ends_loops and self._watch.loops(may_be_thinking=bool(thought), is_completion=is_completion):
-            return "".join(pieces), FinishReason.LOOP
-        tokens = self.request.prompt.written_tokens + self._timings.get("predicted_n", 0)
-        if self._limit <= tokens < self.settings.max_total_tokens:  # llama.cpp has the limit of an answer that thinks
-            return "".join(pieces), FinishReason.LENGTH
-        return None
-
-    def _end_of_code(self, pieces: list[str]) -> tuple[str, FinishReason] | None:
-        """The answer's text and why it ends, if its last piece completed a stop sequence or its program."""
         if self.stops and (cut := self._text_before_stop(pieces)) is not None:
-            return cut, FinishReason.STOP
+            return Ending(FinishReason.STOP, cut)
         end = self.request.prompt.early_end(self.style)
         if end is not None and prompting.may_end_code(pieces) and (cut := end.cut("".join(pieces))) is not None:
-            return cut, end.finish_reason
+            return Ending(end.finish_reason, cut)
         return None
 
     def _text_before_stop(self, pieces: list[str]) -> str | None:
@@ -182,7 +171,7 @@ class Stream:
             **usage.fields(),
         )
 
-        self.deliver(prompting.with_full_context(reply, self._limit))
+        self.deliver(prompting.with_full_context(reply, min(self._rule.limit, self.settings.max_total_tokens)))
 
 
 def _whole_usage(written: Reply, pieces: list[str], new_tokens: int) -> Usage:

@@ -9,10 +9,10 @@ import logging
 import re
 
 from halo_forge.errors import ModelError
-from halo_forge.models.base import SHORT_LIMIT, SamplingSettings
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.remote.model_names import is_other_model
 from halo_forge.models.remote.reply import Choice
-from halo_forge.models.remote.server_kinds import LLAMACPP, OTHER, ServedModel
+from halo_forge.models.remote.server_kinds import LLAMACPP, ServedModel
 from halo_forge.types import Anomaly, FinishReason, thinking
 
 _log = logging.getLogger(__name__)
@@ -21,6 +21,7 @@ _WORD = re.compile(r"[^\W_]+")  # a run of letters and digits
 _TOKENS_PER_WORD = 0.8  # a lower bound: every tokenizer needs more tokens per word
 _MIN_TRUNCATED_TOKENS = 200  # a truncated prompt keeps at least this many tokens; a lower count has another cause
 _SLACK_TOKENS = 4  # servers may stop this many tokens before or after the end of their context
+_LOWEST_SILENT_CAP = 512  # a lower count more likely lacks the tokens of hidden thinking
 _THINK_TAG_TOKENS = 4  # tokens of the thinking tags with nothing between them
 _COMPLETE_FINISHES = (FinishReason.STOP, FinishReason.CODE)  # such an answer was not cut off while thinking
 _MAX_WITHOUT_THINKING = 3  # answers without thinking before an error; a model may skip it on an easy problem
@@ -100,8 +101,8 @@ class AnswerChecks:
 
     def _is_capped(self, choice: Choice, max_tokens: int) -> bool:
         """Whether the server cut an answer before the token limit. Some lower a high limit without saying so."""
-        is_early = SHORT_LIMIT <= (choice.usage.completion or 0) < max_tokens - _SLACK_TOKENS
-        return choice.finish is FinishReason.LENGTH and is_early and not choice.was_closed
+        is_early = _LOWEST_SILENT_CAP <= (choice.usage.completion or 0) < max_tokens - _SLACK_TOKENS
+        return choice.finish is FinishReason.LENGTH and (choice.is_capped or is_early)
 
     def _thought_anyway(self, choice: Choice) -> bool:
         """Whether the model thought despite ``--thinking off``. Raises `ModelError` if it has not obeyed that yet."""
@@ -117,7 +118,7 @@ class AnswerChecks:
         """Raise `ModelError` if thinking was requested, and none of the first few answers has any."""
         settings = self._settings
         # A hosted model may skip thinking at a low effort, and refuses an effort that it does not have.
-        has_effort = settings.reasoning_effort not in (None, "none") and self._model.kind is not OTHER
+        has_effort = settings.reasoning_effort not in (None, "none") and not self._model.kind.is_generic
         expects_thinking = has_effort if settings.thinking is None else settings.thinking
         if not expects_thinking or self.obeys_thinking:
             return

@@ -13,6 +13,7 @@ from dataclasses import replace
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.remote.reply import Choice
 from halo_forge.models.remote.requesting import Requester, before_stop
+from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.wire.chat import REASONING_CONTENT
 from halo_forge.types import Anomaly, FinishReason, PromptStyle, thinking
 from halo_forge.types.plan import total
@@ -68,7 +69,7 @@ class Continuation:
         """Like `Requester.answer`. The reply to a prompt with a cut answer has the whole text."""
         prompt, requester = request.prompt, self._requester
         if (written := prompt.written) is None:
-            return await requester.answer(request)
+            return await requester.answer(request, self._finish)
         if not await self.is_possible(prompt):
             return await self._not_continued(request, written)
 
@@ -76,7 +77,9 @@ class Continuation:
         thought, said = _parts(written) if requester.format.style is PromptStyle.CHAT else ("", written.text)
         if self._trims:  # the model writes that white space again
             thought, said = (thought, said.rstrip()) if said else (thought.rstrip(), "")
-        (rest,) = await requester.answer(replace(request, prompt=self._prefilled(prompt, thought, said)))
+        (rest,) = await requester.answer(
+            replace(request, prompt=self._prefilled(prompt, thought, said)), self._ask_again
+        )
         if rest.error is not None:
             return [rest]
         if rest.finish_reason is FinishReason.CONTEXT:
@@ -85,15 +88,36 @@ class Continuation:
             return await self._not_continued(request, written)
         return [_with_early_end(_joined(written, thought, said, rest), prompt)]
 
+    async def _finish(self, request: Request, cut: Reply) -> Reply:
+        """Complete an answer that the server has cut at its own default, because the request had no token limit."""
+        prompt, limits = request.prompt, self._requester.limits
+        if cut.n_tokens and not prompt.tools and await self.is_possible(prompt):
+            (whole,) = await self.answer(replace(request, prompt=replace(prompt, written=cut)))
+        else:
+            whole = await self._ask_again(request, cut)
+
+        has_gained = (whole.n_tokens or 0) > (cut.n_tokens or 0) + SLACK_TOKENS
+        if whole is not cut and whole.finish_reason is FinishReason.LENGTH and not has_gained:
+            limits.default_is_final = True  # it was the server's cap, or its context
+        return cut if whole.error is not None else whole
+
+    async def _ask_again(self, request: Request, cut: Reply) -> Reply:
+        """Repeat a request with its seed. A sampled answer replaces the cut one only if it continues that very text."""
+        (again,) = await self._requester.answer(request)
+        is_same = "".join(_parts(again)).startswith("".join(_parts(cut)).rstrip())
+        is_as_long = (again.n_tokens or 0) >= (cut.n_tokens or 0)  # the thinking may be hidden
+        return again if self._requester.settings.of(request.prompt).is_greedy or (is_same and is_as_long) else cut
+
     async def _not_continued(self, request: Request, written: Reply) -> list[Reply]:
         """Draw a greedy answer again. Any other stays cut, since a second draw would favour short answers."""
         prompt = request.prompt
         if self._requester.settings.of(prompt).is_greedy:
-            return await self._requester.answer(replace(request, prompt=replace(prompt, written=None)))
+            return await self._requester.answer(replace(request, prompt=replace(prompt, written=None)), self._finish)
         if not self._has_warned:
             self._has_warned = True
             _log.warning("the server did not continue an answer to '%s'; such answers stay cut", prompt.id)
-        return [replace(written, style=self._requester.format.style)]
+        style = self._requester.format.style
+        return [written if written.style is style else replace(written, style=style)]
 
     def _prefilled(self, prompt: Prompt, thought: str, said: str) -> Prompt:
         field = "thinking" if self._requester.format.api.is_ollama_native else REASONING_CONTENT

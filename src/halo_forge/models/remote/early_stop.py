@@ -1,7 +1,5 @@
 """Ends a server's answer by closing its stream: in a loop, or after its program (``--stop-after-code``).
 
-A server gets the token limit of an answer that thinks. An answer without thinking is also ended here, at its own limit.
-
 A code block in the thinking must not end the answer. But if the chat template itself writes ``<think>``, the answer
 looks like normal text until ``</think>`` arrives. So until we know whether the template does that, answers are read
 whole and cut afterwards. The streams of a service that hides the thinking are closed only in a loop, because only
@@ -16,7 +14,7 @@ import math
 from dataclasses import replace
 
 from halo_forge.models import prompting
-from halo_forge.models.answer_watch import AnswerWatch
+from halo_forge.models.answer_watch import Ending, EndRule
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt
 from halo_forge.models.remote.api_readers import PartialAnswer
@@ -82,32 +80,28 @@ class StreamWatch:
     """Follows the stream of one answer. `settings` are those of its prompt."""
 
     def __init__(self, stop: EarlyStop, prompt: Prompt, style: PromptStyle, settings: SamplingSettings) -> None:
-        self._stop, self._prompt, self._settings = stop, prompt, settings
+        self._stop, self._prompt = stop, prompt
         self._is_chat = style is PromptStyle.CHAT
-        self._watch = AnswerWatch()
+        self._rule = EndRule(settings, style)
         self._has_reasoning = False
-        self._text_events = 0  # each has at least one token
 
     def ends_here(self, answer: PartialAnswer) -> FinishReason | None:
         """Why the answer ends with its latest piece; ``None`` if it continues."""
-        stop, watch, settings = self._stop, self._watch, self._settings
+        watch = self._rule.watch
         thought, text = answer.reasoning[-1], answer.text[-1]
         watch.add(thought + text)
         self._has_reasoning |= bool(thought)
-        self._text_events += bool(text)
 
         has_thought = self._has_reasoning or watch.thinks or watch.has_closed_thinking
-        may_be_thinking = (
-            not text or watch.is_thinking or (self._is_chat and stop.may_open_thinking and not has_thought)
-        )
-        if settings.ends_loops and watch.loops(may_be_thinking=may_be_thinking, is_completion=not self._is_chat):
-            return FinishReason.LOOP
-        if may_be_thinking or stop.hides_thinking or not self._is_chat:
-            return None
-        if stop.ends_program(self._prompt, answer.text, self._has_reasoning):
-            return FinishReason.CODE
-        is_at_limit = settings.token_limit(thinks=has_thought) <= self._text_events < settings.max_total_tokens
-        return FinishReason.LENGTH if is_at_limit else None
+        may_be_thinking = not text or (self._is_chat and not has_thought and self._stop.may_open_thinking)
+        end = self._rule.ending(lambda: self._end_of_code(answer), tokens=None, may_be_thinking=may_be_thinking)
+        return None if end is None else end.reason
+
+    def _end_of_code(self, answer: PartialAnswer) -> Ending | None:
+        may_close = self._is_chat and not self._stop.hides_thinking
+        if may_close and self._stop.ends_program(self._prompt, answer.text, self._has_reasoning):
+            return Ending(FinishReason.CODE)
+        return None
 
 
 def _prompt_bytes(prompt: Prompt) -> int:

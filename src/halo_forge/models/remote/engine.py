@@ -42,7 +42,7 @@ from halo_forge.models.remote.prompts import find_prompts, known_tokens
 from halo_forge.models.remote.request_format import RequestFormat
 from halo_forge.models.remote.requesting import Requester
 from halo_forge.models.remote.sampling_fields import chosen_fields
-from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
+from halo_forge.models.remote.server_kinds import OLLAMA, Api, ServedModel
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
 from halo_forge.types import JSONObject, PromptStyle
 
@@ -87,8 +87,6 @@ class OpenAIEngine:
         style = style_of(settings, PromptStyle.CHAT)
         answer_tokens = settings.max_total_tokens if longest_answer is None else longest_answer
         if retry is None:
-            if settings.think_room is not None:  # few answers use it, and a server that hangs has to be noticed
-                answer_tokens = max(settings.max_tokens, answer_tokens - settings.think_room)
             retry = RetryPolicy(_BASE_TIMEOUT_S + _TIMEOUT_PER_TOKEN_S * answer_tokens)
             retry = replace(retry, max_outage_s=_FAILOVER_OUTAGE_S) if has_others else retry
 
@@ -109,7 +107,7 @@ class OpenAIEngine:
             model.slots is not None and self._max_conversations <= model.slots and not settings.reuses_prompts
         )
         self._concurrency = self._max_conversations if self._uses_affinity else (concurrency or model.kind.concurrency)
-        self._is_hosted = model.kind is OTHER and not address.is_local and key is not None
+        self._is_hosted = model.kind.is_generic and not address.is_local and key is not None
         self._client = ServerClient(address, key, retry)
         self._client.root = model.root or self._client.root
         self._requester = Requester(self._client, request_format, self.settings, chosen or {}, self._concurrency)
@@ -177,6 +175,7 @@ class OpenAIEngine:
             polls=True,
             tells_context_later=self._requester.needs_context,
             is_hosted=self._is_hosted,
+            may_exceed_limit=self.settings.limit.is_default and self._requester.format.model.kind.is_generic,
             closes_thinking=self._requester.format.model.kind.think_budget is not None,
         )
 

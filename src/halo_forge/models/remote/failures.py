@@ -123,6 +123,11 @@ class RequestRejected(Exception):
         return _MENTIONS_LENGTH.search(self._searched_text) is None
 
     @property
+    def is_too_long(self) -> bool:
+        """Whether this request's own prompt and token limit exceed the context."""
+        return self.is_about_context and not self.is_shared_context_full
+
+    @property
     def hit_limit_in_thinking(self) -> bool:
         """Whether the model used up its tokens while thinking, which OpenAI may report as a refusal."""
         return self.status == 400 and "output limit was reached" in self._searched_text
@@ -136,6 +141,12 @@ class RequestRejected(Exception):
     def is_about_tool_call(self) -> bool:
         """Whether the server could not parse the tool call that the model wrote. That counts against the model."""
         return self.status in (400, 500, 502) and reports_broken_call(self._searched_text)
+
+    @property
+    def is_about_text(self) -> bool:
+        """Whether the server objects to the words of the prompt or of the answer, and not to a field of the request."""
+        is_filtered = self.code == "content_filter" or self.is_about_policy
+        return is_filtered or self.is_about_tool_call or self.hit_limit_in_thinking
 
     @property
     def may_be_refusal(self) -> bool:
@@ -154,6 +165,7 @@ class TransientError(Exception):
 
     message: str  # pass it by position, so that `str` returns it
     _: KW_ONLY
+    status: int | None = None  # the HTTP status, if the server has reported an error
     busy: bool = False  # whether the server is working but overloaded
     retry_after_s: float = 0.0  # how long the server asks to wait before the next attempt
     may_be_refusal: bool = False  # whether the server stated the error itself, and this request may be its cause
@@ -210,14 +222,16 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
             status = httpx.codes.TOO_MANY_REQUESTS
     message = without_key(f"HTTP {response.status_code}: {_error_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
     rejected = RequestRejected(status, message, details, response.request.content.decode(errors="replace"))
-    may_be_temporary = (status in _RETRIED_STATUSES or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
+    pause_s = _retry_after(response.headers.get("retry-after", ""))
+    # A service that holds credit for the running requests says when to come back.
+    busy = status == httpx.codes.TOO_MANY_REQUESTS or (status == httpx.codes.PAYMENT_REQUIRED and pause_s > 0)
+    may_be_temporary = (busy or status in _RETRIED_STATUSES or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
     waiting_is_useless = rejected.code == _NO_QUOTA_CODE or rejected.is_about_context or rejected.is_about_tool_call
     if not may_be_temporary or waiting_is_useless or _ABOVE_RATE_LIMIT in message:
         return rejected
-    busy = status == httpx.codes.TOO_MANY_REQUESTS
     error_type = AnswerFailed if response.is_success and not busy else TransientError
-    pause_s = _retry_after(response.headers.get("retry-after", ""))
-    return error_type(message, busy=busy, retry_after_s=pause_s, may_be_refusal=rejected.may_be_refusal and not pause_s)
+    may_be_refusal = rejected.may_be_refusal and not pause_s
+    return error_type(message, status=status, busy=busy, retry_after_s=pause_s, may_be_refusal=may_be_refusal)
 
 
 def non_json_error(body: bytes, key: str | None, error_type: type[TransientError]) -> TransientError:

@@ -117,6 +117,7 @@ class ServerClient:
         self.host = urlsplit(address.base).hostname
         self.retry = retry
         self._last_answer_at = self._last_event_at = time.monotonic()  # the last whole answer; the last data at all
+        self.open_requests = 0
         self._open_streams = 0  # the number of answers that are being streamed
         self._failing_since = -math.inf  # the first failure after the server last sent anything
         self._key = key
@@ -224,6 +225,7 @@ class ServerClient:
     async def _send(self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
         client = self._idle_clients.pop() if self._idle_clients else self._new_client()
         attempt = _Attempt(time.monotonic())
+        self.open_requests += 1
         try:
             async with asyncio.timeout(None) as timeout:
                 watchdog = asyncio.create_task(self._time_out_when_silent(attempt, timeout))
@@ -239,6 +241,7 @@ class ServerClient:
                 text = f"nothing arrived for {self.retry.timeout_s:.0f} s"
             raise (AnswerFailed if attempt.is_streaming else TransientError)(text) from error
         finally:
+            self.open_requests -= 1
             self._open_streams -= attempt.is_streaming
             self._idle_clients.append(client)
 

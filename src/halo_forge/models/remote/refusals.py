@@ -27,6 +27,10 @@ class RefusalTest:
 
     def __init__(self, control: Callable[[], Awaitable[bool]]) -> None:
         self._send_control = control
+        self.start_over()
+
+    def start_over(self) -> None:
+        """Forget the failures so far, because the request has changed."""
         self._failures = 0
         self._answered_controls = 0  # in a row
 

@@ -67,6 +67,20 @@ class Choice:
     echo: JSONObject | None = None
     is_estimated: bool = False  # whether `usage` is our estimate, because the server sent no counts
     was_closed: bool = False  # whether we ended the answer, by closing its stream
+    is_capped: bool = False  # whether it was cut at a lower limit than the run's
+    may_be_longer: bool = False  # whether that was the server's default, which a request can raise
+
+
+class StartReader:
+    """Reads a control request's reply only until the model starts to write."""
+
+    is_done = False
+
+    def feed(self, event: JSONObject) -> None:
+        self.is_done = any(value for name, value in delta_of(event).items() if name != "role")
+
+    def finish(self, *, streamed: bool) -> None:
+        return None
 
 
 @dataclass(slots=True)

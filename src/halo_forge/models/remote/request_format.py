@@ -13,12 +13,13 @@ from collections.abc import Container, Mapping
 from dataclasses import dataclass, field, replace
 
 from halo_forge.models import prompting
-from halo_forge.models.base import ANSWER_TOKENS, SamplingSettings
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Request, without_none
 from halo_forge.models.remote.earlier_replies import EchoRules
 from halo_forge.models.remote.failures import RequestRejected, count_in
 from halo_forge.models.remote.sampling_fields import ThinkingField, chosen_fields, optional_fields
 from halo_forge.models.remote.server_kinds import MIN_TOKEN_LIMIT, OLLAMA, Api, ServedModel
+from halo_forge.models.token_limit import ANSWER_TOKENS
 from halo_forge.models.wire import anthropic, chat, responses
 from halo_forge.types import JSONObject, PromptStyle
 
@@ -74,6 +75,11 @@ class RequestFormat:
         return (*refused, "stop") if self.max_stops == 0 else refused
 
     @property
+    def has_limit(self) -> bool:
+        """Whether the server has a field for the token limit."""
+        return "max_tokens" in self.names
+
+    @property
     def min_token_limit(self) -> int:
         """The lowest token limit that the API takes."""
         return MIN_TOKEN_LIMIT if self.api is Api.RESPONSES else 1
@@ -96,17 +102,20 @@ class RequestFormat:
         return {name: value for name, value in fields.items() if name not in dropped}
 
 
-def request_body(request: Request, settings: SamplingSettings, fmt: RequestFormat, max_tokens: int) -> JSONObject:
+def request_body(
+    request: Request, settings: SamplingSettings, fmt: RequestFormat, max_tokens: int | None
+) -> JSONObject:
     """The JSON body to send to the server for `request`."""
     prompt = request.prompt
     settings = settings.of(prompt)
     if settings.think_budget is not None and prompt.written is not None:
         settings = replace(settings, think_budget=max(1, settings.think_budget - prompt.written_tokens))
-    if settings.think_room is not None and ANSWER_TOKENS <= max_tokens < settings.max_total_tokens:
+    lowered = max_tokens if max_tokens is not None and max_tokens < settings.max_total_tokens else 0
+    if settings.limit.is_default and lowered >= ANSWER_TOKENS:
         # The server has a lower cap. Anthropic's budget for thinking has to leave room for the answer within it.
-        settings = replace(settings, think_room=max(max_tokens // 2, max_tokens - settings.max_tokens))
+        settings = replace(settings, think_room=max(lowered // 2, lowered - settings.max_tokens))
     values = {
-        "max_tokens": max_tokens,
+        **without_none(max_tokens=max_tokens),
         "temperature": settings.temperature,
         "top_p": settings.top_p,
         "seed": prompt.sent_seed(request.first_index),
@@ -126,8 +135,7 @@ def request_body(request: Request, settings: SamplingSettings, fmt: RequestForma
     body = {"model": fmt.model.name, **sampling, **optional, **_prompt_fields(prompt, fmt)}
     # The caller lowers `max_tokens` to test whether a prompt fits. Anthropic would then refuse a thinking budget that
     # exceeds the limit, and say nothing about the prompt.
-    has_lowered_limit = max_tokens < settings.max_total_tokens
-    if has_lowered_limit and (count_in(body.get("thinking"), "budget_tokens") or 0) >= max_tokens:
+    if lowered and (count_in(body.get("thinking"), "budget_tokens") or 0) >= lowered:
         del body["thinking"]
     for fields in chosen_fields(fmt.model, fmt.api, settings).values():
         body = _deep_merge(body, fields)

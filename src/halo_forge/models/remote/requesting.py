@@ -9,27 +9,28 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import PurePath
 
 from halo_forge.errors import ModelError, NoToolCalls
 from halo_forge.models import prompting, token_healing
-from halo_forge.models.base import SHORT_LIMIT, SamplingSettings
-from halo_forge.models.messages import Message, Prompt, Reply, Request
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.remote import servers
 from halo_forge.models.remote.checks import AnswerChecks
 from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
 from halo_forge.models.remote.failures import EmptyAnswer, NoAnswer, RequestRejected, TransientError
 from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.ollama_context import longer_context
-from halo_forge.models.remote.output_cap import OutputCap
 from halo_forge.models.remote.refusals import RefusalTest, Refused
-from halo_forge.models.remote.reply import Choice, ReplyReader
+from halo_forge.models.remote.reply import Choice, ReplyReader, StartReader
 from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, request_body, without_rejected
+from halo_forge.models.remote.request_limit import Failure, LimitChanged, RequestLimit, control_question, tokens_left
 from halo_forge.models.remote.sampling_fields import ThinkingField, chosen_fields
 from halo_forge.models.remote.server_kinds import OLLAMA, Api
+from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.remote.throttle import Throttle
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, PromptStyle, thinking
@@ -40,7 +41,14 @@ _log = logging.getLogger(__name__)
 _SAMPLES_PER_REQUEST = 4  # only for servers that report the token ids of each sample
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
 _REJECTIONS_BEFORE_OTHER_ECHO = 2  # one rejection may be chance; see `_retry_with_other_echo`
-_CONTROL_PROMPT = "Reply with OK."  # a harmless request that shows whether the server works at all
+
+
+class _PromptTooLong(Exception):
+    """The prompt does not fit the context, even with the lowest token limit."""
+
+    def __init__(self, tokens: int | None) -> None:
+        super().__init__()
+        self.tokens = tokens
 
 
 class Requester:
@@ -49,6 +57,7 @@ class Requester:
     Attributes:
         format: the request format that the server accepts, as far as it is known.
         checks: checks the answers, and remembers what they have shown about the server.
+        limits: the token limits that the server takes, as far as they are known.
         has_answered: whether any request has been answered.
         needs_context: whether the server will report its context only after the next answer.
         moderated_ids: ids of the problems whose prompts the service's moderation refused.
@@ -75,14 +84,18 @@ class Requester:
         self.checks = AnswerChecks(fmt.model, settings, client.base)
         self._throttle = Throttle(concurrency)
         self.needs_context = fmt.model.kind is OLLAMA
-        self._cap = OutputCap(client.base)
+        self.limits = ServerLimits.of(fmt.model, client.base)
         self._is_prepared, self._preparation_lock = False, asyncio.Lock()
         self._joins_indentation: bool | None = None
         self._tokenizer_test_lock = asyncio.Lock()
         self._early_stop = EarlyStop(fmt.model, {**fmt.model.template_defaults, **settings.template_arguments})
 
-    async def answer(self, request: Request) -> list[Reply]:
+    async def answer(
+        self, request: Request, finish: Callable[[Request, Reply], Awaitable[Reply]] | None = None
+    ) -> list[Reply]:
         """Get all samples of one request from the server, with retries.
+
+        `finish` completes an answer that the server has cut at its own default limit.
 
         Raises:
             ModelError: the server refuses something that the user has to change.
@@ -100,8 +113,13 @@ class Requester:
         else:
             await self._learn_from_answer(request.prompt, fmt, choices[0])
         sent = self._with_token_healing(request, fmt)
-        replies = (self._reply(sent, offset, choice, fmt) for offset, choice in enumerate(choices))
-        return [token_healing.restore_reply(reply, request.prompt, sent.prompt) for reply in replies]
+        replies = []
+        for offset, choice in enumerate(choices):
+            reply = token_healing.restore_reply(self._reply(sent, offset, choice, fmt), request.prompt, sent.prompt)
+            if choice.may_be_longer and finish is not None:
+                reply = await finish(Request(request.prompt, reply.index), reply)
+            replies.append(reply)
+        return replies
 
     async def ask_once(self, prompt: Prompt, max_tokens: int) -> Choice | None:
         """A short answer that tests the server; ``None`` if the server does not give one."""
@@ -117,16 +135,10 @@ class Requester:
         """Choose Ollama's context, once, before the first request."""
         async with self._preparation_lock:
             if not self._is_prepared and (
-                context := await longer_context(self._client, self.format.model, self.settings)
+                context := await longer_context(self._client, self.format.model, self.settings, self.format.style)
             ):
                 self.format = replace(self.format, ollama_context=context)
             self._is_prepared = True
-
-    def _token_limit(self, prompt: Prompt, fmt: RequestFormat) -> int:
-        """The tokens that are left for an answer. In a chat, any model may turn out to think."""
-        settings = self.settings.of(prompt)
-        limit = settings.max_total_tokens if fmt.style is PromptStyle.CHAT else settings.token_limit(thinks=False)
-        return max(1, limit - prompt.written_tokens)
 
     def _with_token_healing(self, request: Request, fmt: RequestFormat) -> Request:
         if fmt.style is PromptStyle.CHAT:
@@ -164,7 +176,7 @@ class Requester:
                 async with self._throttle.slot() as limit:
                     fmt = self.format
                     await self._test_tokenizer(request, fmt, test)
-                    choices = await self._send_within_context(self._with_token_healing(request, fmt), fmt, test)
+                    choices = await self._send_within_limits(self._with_token_healing(request, fmt), fmt, test)
             except RequestRejected as rejected:
                 if self._adapt_format(prompt, fmt, rejected):
                     continue
@@ -205,21 +217,31 @@ class Requester:
         fmt, single = self.format, replace(request, count=1)
         if not request.prompt.in_conversation and not await self._gets_answer(single, fmt, fmt.min_token_limit):
             return False
-        is_answered = await self._gets_answer(_control_question(request), fmt)
+        is_answered = await self._answers_question(request, fmt)
         self.has_answered = self.has_answered or is_answered
         return is_answered
 
-    async def _gets_answer(self, request: Request, fmt: RequestFormat, max_tokens: int | None = None) -> bool:
-        max_tokens = max_tokens or min(SHORT_LIMIT, self._token_limit(request.prompt, fmt))  # within any server's cap
+    async def _answers_question(self, request: Request, fmt: RequestFormat) -> bool:
+        """Whether a harmless prompt gets an answer. It has the same token limit, which may be what is refused."""
+        question = Request(control_question(request.prompt), request.first_index)
+        limit = self._limit_of(request, fmt, RefusalTest(partial(self._passes_control, request)))
+        return await self._gets_answer(question, fmt, limit.value())
+
+    async def _gets_answer(self, request: Request, fmt: RequestFormat, max_tokens: int | None) -> bool:
+        return await self._failure_of(request, fmt, max_tokens, self._reader(request, fmt, max_tokens)) is None
+
+    async def _failure_of(
+        self, request: Request, fmt: RequestFormat, max_tokens: int | None, reader: ReplyReader | StartReader
+    ) -> Failure | None:
+        """Send a control request, once."""
         body = request_body(request, self.settings, fmt, max_tokens)
-        reader = _reply_reader(request, fmt, max_tokens)
         try:
             await self._client.request_once(self._url(fmt), body, reader, as_anthropic=fmt.api is Api.MESSAGES)
-        except TransientError:
-            return False
+        except TransientError as error:
+            return error
         except RequestRejected as rejected:
-            return rejected.hit_limit_in_thinking  # then the model did run
-        return True
+            return None if rejected.hit_limit_in_thinking else rejected  # then the model did run
+        return None
 
     async def _retry_with_other_echo(
         self, request: Request, fmt: RequestFormat, rejected: RequestRejected
@@ -229,7 +251,7 @@ class Requester:
             fmt = replace(fmt, echo=echo)
             try:
                 test = RefusalTest(partial(self._passes_control, request))
-                choices = await self._send_within_context(request, fmt, test)
+                choices = await self._send_within_limits(request, fmt, test)
             except RequestRejected as rejection:
                 rejected = rejection
                 continue
@@ -243,10 +265,19 @@ class Requester:
     def _url(self, fmt: RequestFormat) -> str:
         return f"{self._client.root if fmt.api.is_ollama_native else self._client.base}{fmt.api.value}"
 
-    async def _send(self, request: Request, fmt: RequestFormat, max_tokens: int, test: RefusalTest) -> list[Choice]:
+    async def _send(
+        self,
+        request: Request,
+        fmt: RequestFormat,
+        max_tokens: int | None,
+        test: RefusalTest,
+        limit: RequestLimit | None = None,
+    ) -> list[Choice]:
         async def on_failure(failure: TransientError) -> None:
             if failure.may_be_refusal:
                 await servers.free_ollama_slot(self._client, fmt.model)
+            if limit is not None and await limit.adapt(failure):
+                raise LimitChanged
             await test.record_failure(failure)
 
         try:
@@ -254,7 +285,7 @@ class Requester:
                 self._url(fmt),
                 request_body(request, self.settings, fmt, max_tokens),
                 f"problem '{request.prompt.id}'",
-                lambda: _reply_reader(request, fmt, max_tokens, self._stream_watch(request.prompt, fmt)),
+                lambda: self._reader(request, fmt, max_tokens),
                 as_anthropic=fmt.api is Api.MESSAGES,
                 on_failure=on_failure,
             )
@@ -263,56 +294,71 @@ class Requester:
                 await servers.free_ollama_slot(self._client, fmt.model)
             raise
 
-    def _stream_watch(self, prompt: Prompt, fmt: RequestFormat) -> StreamWatch | None:
-        settings = self.settings.of(prompt)
+    def _reader(self, request: Request, fmt: RequestFormat, max_tokens: int | None) -> ReplyReader:
+        prompt, settings = request.prompt, self.settings.of(request.prompt)
         may_end_early = settings.ends_loops or prompt.program_end_for(fmt.style) is not None
-        return StreamWatch(self._early_stop, prompt, fmt.style, settings) if may_end_early else None
+        return ReplyReader(
+            request.count,
+            max_tokens or tokens_left(prompt, settings, fmt.style),
+            is_chat=fmt.style is PromptStyle.CHAT,
+            is_ollama=fmt.model.kind is OLLAMA,
+            has_tools=bool(prompt.tools),
+            ends_here=StreamWatch(self._early_stop, prompt, fmt.style, settings).ends_here if may_end_early else None,
+        )
 
-    async def _send_within_cap(
-        self, request: Request, fmt: RequestFormat, limit: int, test: RefusalTest
-    ) -> list[Choice]:
-        """Send a request, with a lower token limit if the server refuses the default one. A user's limit stays."""
-        if self.settings.of(request.prompt).think_room is None:
-            return await self._send(request, fmt, limit, test)
-        return await self._cap.within(limit, lambda tokens: self._send(request, fmt, tokens, test))
+    def _limit_of(self, request: Request, fmt: RequestFormat, test: RefusalTest) -> RequestLimit:
+        async def control(prompt: Prompt, max_tokens: int | None) -> Failure | None:
+            return await self._failure_of(Request(prompt, request.first_index), fmt, max_tokens, StartReader())
 
-    async def _send_within_context(self, request: Request, fmt: RequestFormat, test: RefusalTest) -> list[Choice]:
-        """Send a request and return its choices, with a lower token limit if the server's context requires it.
+        async def count() -> int | None:
+            try:
+                (choice,) = await self._send(replace(request, count=1), fmt, fmt.min_token_limit, test)
+            except RequestRejected as rejected:
+                if rejected.is_too_long:
+                    raise _PromptTooLong(rejected.prompt_tokens) from rejected
+                if rejected.is_shared_context_full:
+                    raise
+                return None  # some models take no limit that low
+            return choice.usage.prompt
+
+        return RequestLimit(self.limits, self._client, request.prompt, self.settings, fmt, control, count)
+
+    async def _send_within_limits(self, request: Request, fmt: RequestFormat, test: RefusalTest) -> list[Choice]:
+        """Send a request and return its choices.
 
         A rejection that counts against the model (content filter, unfinished thinking, too long a prompt) is returned
         as choices with the matching finish reason.
         """
-        max_tokens = self._token_limit(request.prompt, fmt)
+        limit = self._limit_of(request, fmt, test)
         try:
-            return await self._send_within_cap(request, fmt, max_tokens, test)
+            return await self._send_until_limit_is_taken(request, fmt, limit, test)
+        except _PromptTooLong as too_long:
+            return [Choice("", FinishReason.CONTEXT, Usage(too_long.tokens, completion=0))] * request.count
         except RequestRejected as rejected:
-            if rejected.code == "content_filter":  # of a hosted server
-                return [Choice("", FinishReason.FILTERED, Usage(completion=0))] * request.count
-            if rejected.is_about_tool_call and request.prompt.tools:
-                return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
+            if (choice := _choice_for_rejection(rejected, request.prompt)) is not None:
+                return [choice] * request.count
             # Without tools, the server failed to parse the answer. Blame the model only if a control request works.
-            if rejected.is_about_tool_call and await self._gets_answer(_control_question(request), fmt):
+            if rejected.is_about_tool_call and await self._answers_question(request, fmt):
                 raise Refused(rejected) from rejected
-            if rejected.hit_limit_in_thinking:
-                return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
-            if not rejected.is_about_context or rejected.is_shared_context_full:
-                raise
-            too_long = rejected
-        # The prompt and `max_tokens` together exceed the context. The lowest token limit shows if the prompt fits.
-        self.checks.context = context = too_long.context or self.checks.context
-        try:
-            (probe,) = await self._send(replace(request, count=1), fmt, fmt.min_token_limit, test)
-        except RequestRejected as rejection:
-            if not rejection.is_about_context or rejection.is_shared_context_full:
-                raise
-            return [Choice("", FinishReason.CONTEXT, Usage(rejection.prompt_tokens, completion=0))] * request.count
-        # The prompt fits, so the answer may fill the rest of the context.
-        if context is None or probe.usage.prompt is None:
-            if request.prompt.has_replies:  # the conversation has filled the context
-                return [Choice("", FinishReason.CONTEXT, Usage(probe.usage.prompt, completion=0))]
-            raise too_long
-        free_tokens = context - probe.usage.prompt
-        return await self._send_within_cap(request, fmt, max(1, min(max_tokens, free_tokens)), test)
+            if rejected.is_too_long and request.prompt.has_replies:  # the conversation has filled the context
+                return [Choice("", FinishReason.CONTEXT, Usage(limit.prompt_tokens, completion=0))]
+            raise
+
+    async def _send_until_limit_is_taken(
+        self, request: Request, fmt: RequestFormat, limit: RequestLimit, test: RefusalTest
+    ) -> list[Choice]:
+        while True:
+            try:
+                return list(map(limit.answered, await self._send(request, fmt, await limit.choose(), test, limit)))
+            except LimitChanged:
+                test.start_over()
+            except RequestRejected as rejected:
+                if rejected.is_too_long:
+                    self.checks.context = rejected.context or self.checks.context
+                elif rejected.is_about_text or self._adapt_format(request.prompt, fmt, rejected):
+                    raise
+                if not await limit.adapt(rejected):
+                    raise
 
     def _adapt_format(self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected) -> bool:
         """Adapt the request format to a rejection, and return whether there is a new format to try.
@@ -394,7 +440,9 @@ class Requester:
             sent_text = prompt.text
         if (cut := before_stop(text, prompt.stop(fmt.style))) is not None:
             text, finish = cut, FinishReason.STOP
-        anomalies = self.checks.anomalies(replace(choice, finish=finish), sent_text, self._token_limit(prompt, fmt))
+        anomalies = self.checks.anomalies(
+            replace(choice, finish=finish), sent_text, tokens_left(prompt, self.settings, fmt.style)
+        )
         model = None if finish in (FinishReason.CONTEXT, FinishReason.ERROR) else self.checks.model_of(choice)
         if model is not None and model.endswith(".gguf"):
             model = PurePath(model).name  # its directory may differ between servers
@@ -417,22 +465,13 @@ class Requester:
         )
 
 
-def _reply_reader(
-    request: Request, fmt: RequestFormat, max_tokens: int, watch: StreamWatch | None = None
-) -> ReplyReader:
-    return ReplyReader(
-        request.count,
-        max_tokens,
-        is_chat=fmt.style is PromptStyle.CHAT,
-        is_ollama=fmt.model.kind is OLLAMA,
-        has_tools=bool(request.prompt.tools),
-        ends_here=None if watch is None else watch.ends_here,
-    )
-
-
-def _control_question(request: Request) -> Request:
-    question = replace(request.prompt, messages=(Message("user", _CONTROL_PROMPT),), text=_CONTROL_PROMPT, tools=())
-    return Request(question, request.first_index)
+def _choice_for_rejection(rejected: RequestRejected, prompt: Prompt) -> Choice | None:
+    """The `Choice` to record for a rejection of what the model wrote; otherwise ``None``."""
+    if rejected.code == "content_filter":  # of a hosted server
+        return Choice("", FinishReason.FILTERED, Usage(completion=0))
+    if rejected.is_about_tool_call and prompt.tools:
+        return Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)
+    return Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH) if rejected.hit_limit_in_thinking else None
 
 
 def _choice_for_refusal(refused: Refused, prompt: Prompt) -> Choice | None:

@@ -32,8 +32,9 @@ class ThinkingField(Enum):
             return {"type": "between_tools" if self is ThinkingField.BETWEEN_TOOLS else "disabled"}
         if self is not ThinkingField.BUDGET:
             return {"type": "adaptive" if self is ThinkingField.ADAPTIVE else "enabled"}
-        budget = settings.think_budget or settings.think_room or max(_MIN_THINK_BUDGET, settings.max_total_tokens // 2)
-        if budget >= settings.max_total_tokens:
+        limit = settings.limit
+        budget = (limit.total - limit.max_tokens) or max(_MIN_THINK_BUDGET, limit.total // 2)
+        if budget >= limit.total:
             raise ModelError(f"--thinking on: this model needs {budget} tokens to think; add --think-budget {budget}")
         return {"type": "enabled", "budget_tokens": budget}
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from enum import Enum
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from pathlib import Path
 
 from halo_forge.models.chat_template import ChatTemplate
@@ -28,6 +28,15 @@ class Api(Enum):
         return self in (Api.OLLAMA_CHAT, Api.OLLAMA_GENERATE)
 
 
+class Overflow(Enum):
+    """What a server does if a prompt and its token limit exceed the context."""
+
+    MAY_REFUSE = auto()
+    NEEDS_NO_LIMIT = auto()  # it refuses them, but gives a chat without a limit the rest of the context
+    LOWERS_LIMIT = auto()
+    CUTS_PROMPT = auto()
+
+
 @dataclass(frozen=True, slots=True)
 class ServerKind:
     """A server program, such as vLLM or Ollama, and the features of its API."""
@@ -46,6 +55,13 @@ class ServerKind:
     # whether it passes ``chat_template_kwargs`` to the model's chat template
     renders_template: bool = False
     tool_advice: str = "choose a model that can call tools"  # shown to the user if tool calls fail
+    overflow: Overflow = Overflow.MAY_REFUSE
+    has_props: bool = False  # whether it has llama-server's route ``/props``
+
+    @property
+    def is_generic(self) -> bool:
+        """Whether it gets only OpenAI's API. Runs record all such servers under one name."""
+        return self.name == OTHER.name
 
 
 LLAMACPP = ServerKind(
@@ -60,6 +76,8 @@ LLAMACPP = ServerKind(
         "cache_prompt": True,  # older builds compute each prompt again without it
     },
     think_budget="thinking_budget_tokens",
+    overflow=Overflow.LOWERS_LIMIT,
+    has_props=True,
     prefill_fields={},
     renders_template=True,
     tool_advice="start it with --jinja, and with --chat-template-file if the model's own template ignores tools",
@@ -71,6 +89,8 @@ VLLM = ServerKind(
     # These override vLLM's defaults, which come from the model's generation_config.json
     extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "return_token_ids": True},
     returns_token_ids=True,
+    think_budget="thinking_token_budget",  # it needs --reasoning-parser
+    overflow=Overflow.NEEDS_NO_LIMIT,
     prefill_fields={"add_generation_prompt": False, "continue_final_message": True},
     renders_template=True,
     tool_advice="start it with --enable-auto-tool-choice and the --tool-call-parser that fits the model",
@@ -79,14 +99,16 @@ SGLANG = ServerKind(
     name="SGLang",
     owned_by="sglang",
     concurrency=128,
+    overflow=Overflow.NEEDS_NO_LIMIT,
     extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
     prefill_fields={"continue_final_message": True},
     renders_template=True,
     tool_advice="start it with the --tool-call-parser that fits the model",
 )
-OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4)
+OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4, overflow=Overflow.LOWERS_LIMIT)
 OTHER = ServerKind("unknown", owned_by="", concurrency=16)
-KINDS = (LLAMACPP, VLLM, SGLANG, OLLAMA)
+KOBOLDCPP = replace(OTHER, owned_by="koboldcpp", overflow=Overflow.CUTS_PROMPT, has_props=True)
+KINDS = (LLAMACPP, VLLM, SGLANG, OLLAMA, KOBOLDCPP)
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +118,7 @@ class ServedModel:
     name: str  # the value of "model" in requests
     kind: ServerKind
     context: int | None = None  # the limit on tokens of prompt and answer together, if the server reports it
+    output_cap: int | None = None  # the highest token limit that it takes, if it reports that
     aliases: frozenset[str] = frozenset()  # other names that the server lists for the same weights
     answers_any_name: bool = False  # whether the server ignores the requested name and uses its loaded model
     answered_as: str | None = None  # the model that answers, if the server does not list `name`

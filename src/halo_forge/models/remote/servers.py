@@ -58,7 +58,7 @@ _LLAMA_SWAP, _SWAP_TIMEOUT_S = "llama-swap", 600.0  # its ``owned_by``; it answe
 def settings_for_server(settings: SamplingSettings, style: PromptStyle, model: ServedModel) -> SamplingSettings:
     """Adapt ``--protocol`` (another harness's prompts and stops) to this kind of server, as that harness would."""
     protocol = settings.protocol
-    if protocol is not None and not protocol.stops_hosted_models and model.kind is OTHER:
+    if protocol is not None and not protocol.stops_hosted_models and model.kind.is_generic:
         protocol = replace(protocol, chat_stop=())
         settings = replace(settings, protocol=protocol)
     can_continue = model.kind.prefill_fields is not None
@@ -191,15 +191,17 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
     aliases = {name, *(map(str, card["aliases"]) if isinstance(card.get("aliases"), list) else ())}
     # Cards with the same "root" are names for the same weights.
     aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
-    props = await _get_props(client, name) if kind is LLAMACPP else {}
-    template = props.get("chat_template")
+    props = await _get_props(client, name) if kind.has_props else {}
+    template = props.get("chat_template") if kind.renders_template else None
     tokens = {key: str(props.get(key) or "") for key in ("bos_token", "eos_token")}
     facts = {key: count for key in _WEIGHT_FACTS if (count := count_in(card.get("meta"), key))}
+    context = count_in(card, "max_model_len", "max_input_tokens") or count_in(card.get("meta"), "n_ctx")
     is_anthropics_card = owner is None and card.get("type") == "model" and "display_name" in card
     return ServedModel(
         name,
         kind,
-        context=count_in(card, "max_model_len", "max_input_tokens") or count_in(card.get("meta"), "n_ctx"),
+        context=context or count_in(props.get("default_generation_settings"), "n_ctx") or None,
+        output_cap=count_in(card, "max_completion_tokens") or None,
         aliases=frozenset(aliases),
         answers_any_name=owner in _OWNERS_IGNORING_NAME,
         has_ollama_api=version is not None,

@@ -215,7 +215,7 @@ class _VllmRequestPool(RequestPool):
             "temperature": settings.temperature,
             "top_p": settings.top_p,
             **settings.in_use(OFF_VALUES),  # settings that are not sent are off by default in vLLM too
-            "max_tokens": settings.token_limit(thinks=True) - len(sequence.answer),
+            "max_tokens": settings.limit.total - len(sequence.answer),
             "seed": request.prompt.sent_seed(request.first_index),
         }
         self._process.send({"ask": request_id, "prompt": sequence.prompt + sequence.answer, "sampling": sampling})

@@ -2,12 +2,14 @@
 
 A plain sample has one text: the first of `TEXT_KEYS` that is present. ``text`` is halo-forge's own key, and only with
 it are ``form`` (``solution`` by default) and ``index`` read. Token counts, ``finish_reason`` and ``seed`` are kept if
-they are valid, and else dropped without an error, because other tools use different values. Other keys are ignored,
+they are valid, and else dropped without an error, because other tools use different values. A line of our own runs
+also keeps its thinking, its episode and what a server did to it. Other keys are ignored,
 even if they repeat the problem, because samples are judged by the problem set that the user chose.
 """
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import re
 from collections import defaultdict
@@ -22,7 +24,8 @@ from halo_forge.errors import UserError, closest, json_type, quote
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.fields import number_as_text, whole_number
 from halo_forge.problems.ids import IdIndex, is_positional
-from halo_forge.types import FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
+from halo_forge.types import Anomaly, FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
+from halo_forge.types.episode import Episode
 from halo_forge.types.usage import MAX_SAMPLE_TOKENS
 
 
@@ -46,6 +49,13 @@ PATCH_KEY = "model_patch"
 _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
 _TOKEN_KEYS = ("n_tokens", "prompt_tokens", "think_tokens")
 _OPTIONAL_KEYS = frozenset({"finish_reason", "seed", *_TOKEN_KEYS})
+_STORED_TYPES: dict[str, Any] = {
+    **dict.fromkeys(("reasoning", "model", "error", "refusal"), str),
+    **dict.fromkeys(("cached_tokens", "cache_write_tokens"), int),
+    "token_ids": tuple[int, ...],
+    "anomalies": tuple[Anomaly, ...],
+    "episode": Episode,
+}
 # A record with one of these keys is probably a problem, not a sample.
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
 # As a spreadsheet may write it: 1024, 1,024, 1 024 or 1024.0
@@ -221,7 +231,18 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
         for name in _TOKEN_KEYS:
             if (count := parse_count(data.get(name))) is not None and count <= MAX_SAMPLE_TOKENS:
                 fields[name] = count
+    if key == "text" and "times" in data:
+        fields |= _stored_fields(data)
     return GivenSample(problem, fields, data, source, record, index)
+
+
+def _stored_fields(line: JSONObject) -> JSONObject:
+    """What else a line of one of our own runs knows about its answer."""
+    fields = {}
+    for name in line.keys() & _STORED_TYPES.keys():
+        with contextlib.suppress(msgspec.ValidationError):
+            fields[name] = msgspec.convert(line[name], _STORED_TYPES[name])
+    return fields
 
 
 def _first_present_key(data: JSONObject, keys: tuple[str, ...]) -> str | None:

@@ -45,7 +45,7 @@ from halo_forge.results import load_results
 from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.revisions import describe_judges, has_other_revision, prompt_revision_of
 from halo_forge.results.schema import Result
-from halo_forge.results.token_limits import TokenLimits
+from halo_forge.results.token_limits import limit_of
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
@@ -351,12 +351,12 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     if "sampling" in result.run and other.is_agent != is_agent(result):
         reason = "single answers; give --no-agent and no agent option" if other.is_agent else "an agent; give --agent"
         raise UserError(f"{path} was measured with {reason}")
-    limits, tokens = TokenLimits.of(result.run), other.sampling_settings().max_tokens
+    limits, tokens = limit_of(result.run), other.sampling_settings().max_tokens
     if limits is None or callable(other.model) or limits.max_tokens == tokens:
         return
-    is_default = limits.is_former_default or not limits.is_chosen
+    is_default = limits.is_former_default or limits.is_default
     if other.is_agent or not is_default or tokens < limits.max_tokens:  # a default is no reason to cut the other model
-        advice = "leave --max-tokens out" if limits.think_room else f"give --max-tokens {limits.max_tokens}"
+        advice = "leave --max-tokens out" if limits.is_default else f"give --max-tokens {limits.max_tokens}"
         raise UserError(f"{path} was measured with another token limit; {advice}")
 
 

@@ -105,7 +105,7 @@ class ProgramSolver:
         if self.program.settings.shell_tool is not None:
             probe.tool_advice(engine, has_text_format=False)
         with convert_errors(JudgeError, to=ToolchainError, prefix=f"{self.program.option} could not be tried"):
-            return check_program(launcher, workspaces, engine.settings.token_limit(thinks=False))
+            return check_program(launcher, workspaces, engine.settings.limit.without_room)
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +141,7 @@ class _Player:
         try:
             with self.workspaces.open(problem, WORKSPACE, {}, _UNUSED_COMMAND_CPU_S) as shell:
                 # A program keeps this much of the context free, so the room for thinking is left out.
-                max_tokens = self.settings.of(problem).token_limit(thinks=False)
+                max_tokens = self.settings.of(problem).limit.without_room
                 execution = self.launcher.run(shell.workspace, task, max_tokens, controller)
                 ending = controller.ending(execution)
                 answer = shell.answer()

@@ -14,12 +14,13 @@ from pathlib import Path
 from typing import TypeVar
 
 from halo_forge.errors import JudgeError, ModelError, ToolchainError, UserError, convert_errors
-from halo_forge.models.base import ANSWER_TOKENS, GGUF_ENGINES, SamplingSettings
+from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
 from halo_forge.models.directories import resolve, short_name
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import AUTO, ENGINES, EXTRAS, ModelSource, engine_names, find_model
+from halo_forge.models.token_limit import ANSWER_TOKENS
 from halo_forge.runs.agent import program_solver
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.solvers import choose_solver

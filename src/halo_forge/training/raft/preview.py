@@ -17,12 +17,13 @@ from typing import Any
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models import gguf
-from halo_forge.models.base import SHORT_LIMIT, SamplingSettings
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, ModelSource, as_model_name, find_model, open_engine
+from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads, with_unjudgeable_warning
 from halo_forge.runs.episode_estimates import with_typical_usage
@@ -292,7 +293,7 @@ def _training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...
 def _usual_answer(problems: Sequence[Problem], sampling: SamplingSettings) -> int:
     """The tokens of a fairly long answer. Few reach a high limit."""
     thinks = sampling.thinking or sampling.think_budget or sampling.reasoning_effort or sampling.reuses_prompts
-    return min(longest_answer(problems, sampling), SHORT_LIMIT + (_USUAL_THINKING if thinks else 0))
+    return min(longest_answer(problems, sampling), USUAL_ANSWER_TOKENS + (_USUAL_THINKING if thinks else 0))
 
 
 def _long_example(plan: Plan, problems: Sequence[Problem]) -> int:

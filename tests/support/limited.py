@@ -1,0 +1,74 @@
+"""A model for `support.serving` behind a server that minds the token limit of a request, in any mix of ways."""
+
+from __future__ import annotations
+
+import math
+import re
+from dataclasses import dataclass
+
+from support.running import RIGHT
+from support.serving import Act, Body, delta, error, stream
+from support.writer import prose, tokens_of
+
+REFUSALS = {
+    "numbers": lambda most: error(400, f"at most {most} tokens are allowed"),
+    "no numbers": lambda most: error(422, "invalid request"),
+    "another number": lambda most: error(400, "see page 777 of the manual"),
+    "not found": lambda most: error(404, "no endpoints found"),
+    "server error": lambda most: error(500, "something went wrong"),
+    "in the stream": lambda most: stream({"error": {"message": "validation failed"}}),
+}
+
+
+def task(length: int) -> str:
+    """A prompt whose right answer comes after so many tokens."""
+    return f"Think for {length} tokens."
+
+
+@dataclass(frozen=True)
+class Limited:
+    """The traits of a server.
+
+    Attributes:
+        default: the limit of a request that has none.
+        quota: a higher limit is throttled, however long the client waits.
+        thinks: whether the words before the code come as reasoning, or else as plain text.
+        repeats: whether the same request gets the same answer again.
+    """
+
+    cap: float = math.inf
+    context: float = math.inf
+    default: float = math.inf
+    quota: float = math.inf
+    refusal: str = "numbers"
+    tokens_per_event: int = 50
+    thinks: bool = True
+    continues: bool = False
+    repeats: bool = True
+
+    def __call__(self, number: int, body: Body) -> Act:
+        question, *prefill = body["messages"]
+        done = sum(len(tokens_of(one.get("reasoning_content", "")) + tokens_of(one["content"])) for one in prefill)
+        prompt, asked = 8 + len(question["content"]) // 4 + done, body.get("max_tokens", 0)
+        if asked > self.cap:
+            return REFUSALS[self.refusal](self.cap)
+        if prompt + max(1, asked) > self.context:
+            return REFUSALS[self.refusal](self.context)
+        if asked > self.quota:
+            return error(429, "slow down")
+
+        length = re.search(r"Think for (\d+)", question["content"])
+        words = tokens_of(prose(int(length[1]) if length and "OK" not in question["content"] else 1))
+        if not self.repeats:
+            words[0] = f"draft{number}"
+        whole = [("reasoning_content" if self.thinks else "content", word) for word in words]
+        whole += [("content", token) for token in tokens_of(f"\n{RIGHT}")]
+        rest = whole[done:] if self.continues else whole
+        written = rest[: int(min(len(rest), asked or self.default, self.cap, self.context - prompt))]
+
+        events = []
+        for start in range(0, len(written), self.tokens_per_event):
+            part = written[start : start + self.tokens_per_event]
+            events.append(delta(**{name: "".join(text for key, text in part if key == name) for name in dict(part)}))
+        usage = {"prompt_tokens": prompt, "completion_tokens": len(written)}
+        return stream(*events, delta("stop" if written == rest else "length") | {"usage": usage})
