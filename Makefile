@@ -6,7 +6,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-fast test-all test-extended engines test-engines test-extras test-python test-vllm-cuda mutants check format docs site picture nightly clean
+.PHONY: demo test test-fast test-all test-extended engines test-engines test-extras test-python test-servers test-upgrade test-vllm-cuda mutants check format docs site picture nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -56,6 +56,12 @@ test-vllm-cuda: | $(BIN)/pip
 	@$(VENV)/vllm/bin/pip install -qq --no-compile --editable '.[dev,vllm]'
 	$(VENV)/vllm/bin/pytest -m nightly tests/contract/test_vllm_cuda.py
 
+# One contract against real model servers, which take 10 GB. SERVERS="vllm ollama" chooses some. It needs micromamba.
+test-servers: $(VENV)/installed-engines
+	@$(PIP) install -qq uv
+	PYTHON=$(PYTHON) PATH="$(abspath $(BIN)):$$PATH" .ci/servers $(VENV)/servers $(SERVERS)
+	SERVERS="$(SERVERS)" SERVERS_DIRECTORY=$(abspath $(VENV))/servers $(BIN)/pytest -m nightly tests/servers
+
 # Each extra with the newest packages, as users get it. EXTRAS="openvino train" chooses some.
 test-extras:
 	PYTHON=$(PYTHON) .ci/extras $(EXTRAS)
@@ -70,7 +76,7 @@ mutants: $(VENV)/installed-dev
 nightly: $(VENV)/installed-dev test-vllm-cuda
 	$(PYTEST) -m "nightly or not nightly"
 	HALO_FORGE_SPEEDUPS=off $(PYTEST) tests/golden tests/hostile
-	$(MAKE) test-extras
+	$(MAKE) test-extras test-servers
 
 check: $(VENV)/installed-dev
 	$(BIN)/ruff check

@@ -102,18 +102,18 @@ def llama_server(
     models: Path, folder: Path, context: int = CONTEXT, *, is_verbose: bool = True
 ) -> Iterator[RealServer]:
     """llama-server as a router, which starts a process for a model when that is first asked for."""
-    port = _free_port()
+    port = free_port()
     command = ["llama-server", "--models-dir", str(models), "--host", "127.0.0.1", "--port", str(port)]
     command += ["--ctx-size", str(context), "--parallel", "1", "--threads", "1", "--no-warmup", "--offline"]
     command += ["--verbose"] if is_verbose else []
-    with _started(command, {}, port, folder) as server:
+    with started(command, {}, port, folder) as server:
         yield server
 
 
 @contextlib.contextmanager
 def ollama(models: Path, folder: Path) -> Iterator[RealServer]:
     """Ollama, with its home in `folder`."""
-    port = _free_port()
+    port = free_port()
     env = {
         "OLLAMA_HOST": f"127.0.0.1:{port}",
         "OLLAMA_MODELS": str(folder / "models"),
@@ -121,23 +121,23 @@ def ollama(models: Path, folder: Path) -> Iterator[RealServer]:
         "OLLAMA_DEBUG": "2",
         "OLLAMA_NO_CLOUD": "1",
     }
-    with _started(["ollama", "serve"], env, port, folder) as server:
+    with started(["ollama", "serve"], env, port, folder) as server:
         for name in MODELS:
             file = folder / "Modelfile"
             file.write_text(f"FROM {models / name}.gguf\nRENDERER qwen3.5\nPARSER qwen3.5\nPARAMETER num_thread 1\n")
             create = ["ollama", "create", name, "--file", str(file)]
-            subprocess.run(create, env=_environment(env, folder), check=True, capture_output=True)
+            subprocess.run(create, env=environment(env, folder), check=True, capture_output=True)
         yield server
 
 
 @contextlib.contextmanager
-def _started(command: Sequence[str], env: Mapping[str, str], port: int, folder: Path) -> Iterator[RealServer]:
+def started(command: Sequence[str], env: Mapping[str, str], port: int, folder: Path) -> Iterator[RealServer]:
     if shutil.which(command[0]) is None:
         pytest.skip(f"there is no {command[0]} on the PATH (conda-forge has it)")
     server = RealServer(f"http://127.0.0.1:{port}", folder / "log")
     with (
         server.log.open("wb") as log,
-        contextlib.closing(Child(list(command), stdout=log, stderr=log, env=_environment(env, folder))) as child,
+        contextlib.closing(Child(list(command), stdout=log, stderr=log, env=environment(env, folder))) as child,
     ):
         while not _answers(server):
             assert child.process.poll() is None, server.log.read_text()
@@ -148,15 +148,15 @@ def _started(command: Sequence[str], env: Mapping[str, str], port: int, folder: 
 def _answers(server: RealServer) -> bool:
     try:
         return httpx.get(f"{server.root}/v1/models", trust_env=False, timeout=60).is_success
-    except httpx.ConnectError:
+    except httpx.TransportError:
         return False
 
 
-def _environment(more: Mapping[str, str], folder: Path) -> dict[str, str]:
+def environment(more: Mapping[str, str], folder: Path) -> dict[str, str]:
     return {"PATH": os.environ["PATH"], "HOME": str(folder), "TMPDIR": str(folder), **more}
 
 
-def _free_port() -> int:
+def free_port() -> int:
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])

@@ -110,7 +110,7 @@ class Server:
     ) -> None:  # fmt: skip
         self.asked: list[Asked] = []
         self.most_at_once = 0
-        self._at_once = 0
+        self.at_once = 0
         self._act = act
         self._key = key
         self._pages = pages or {}  # further answers to GET, by path
@@ -215,8 +215,8 @@ class Server:
             return error(404, f"The model `{body['model']}` does not exist.", "model_not_found")
         number = len(self.asked)
         self.asked.append(Asked(path, headers, body))
-        self._at_once += 1
-        self.most_at_once = max(self.most_at_once, self._at_once)
+        self.at_once += 1
+        self.most_at_once = max(self.most_at_once, self.at_once)
         try:
             async with self._slots:
                 act = self._act(number, body)
@@ -225,7 +225,7 @@ class Server:
                     await asyncio.sleep(0.01)
                 return act
         finally:
-            self._at_once -= 1
+            self.at_once -= 1
 
 
 async def _others_over() -> None:

@@ -27,6 +27,8 @@ def download(url: str, *, only_https: bool = False) -> bytes:
     """The content at a URL. Variables such as ``HTTPS_PROXY`` apply, and `only_https` covers redirects too."""
     import httpx  # slow to import, and most runs download nothing
 
+    from halo_forge._util.network import proxy_for, tls_context
+
     def require_https(request: httpx.Request) -> None:
         if only_https and request.url.scheme != "https":
             raise DownloadError(f"{request.url.host} would be reached without HTTPS")
@@ -34,7 +36,15 @@ def download(url: str, *, only_https: bool = False) -> bytes:
     host = urlsplit(url).netloc.rpartition("@")[2]  # without a password
     content = bytearray()
     try:
-        client = httpx.Client(follow_redirects=True, timeout=_TIMEOUT_S, event_hooks={"request": [require_https]})
+        proxy = proxy_for(url)
+        client = httpx.Client(
+            follow_redirects=True,
+            timeout=_TIMEOUT_S,
+            event_hooks={"request": [require_https]},
+            verify=tls_context(),
+            proxy=None if proxy is None else proxy.url,
+            trust_env=False,
+        )
         with client, client.stream("GET", url) as response:
             if not response.is_success:
                 raise DownloadError(f"{host} answers with HTTP {response.status_code}")

@@ -183,6 +183,10 @@ class ModelOptions(Options):
     request_field: Annotated[
         list[str] | None, Option(metavar="KEY=JSON", help="An extra field for each request to a server; repeatable.")
     ] = None
+    header: Annotated[
+        list[str] | None,
+        Option(metavar="NAME=VALUE", help="An HTTP header for the server, such as 'X-Team=$VARIABLE'; repeatable."),
+    ] = None
 
 
 class SamplingOptions(Options):

@@ -12,6 +12,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping
+from itertools import pairwise
 from pathlib import Path
 from types import FrameType
 from typing import TypeVar, TypeVarTuple
@@ -20,6 +21,7 @@ from rich.console import Console
 from rich.text import Text
 
 from halo_forge.cli import STOPPED
+from halo_forge.models.remote.credentials import without_secret
 from halo_forge.report.console import TextConsole, next_step, wrapped
 from halo_forge.report.plan_text import full_text, to_json
 from halo_forge.report.progress import Display
@@ -90,6 +92,7 @@ def print_plan(plan: DryRun, *, as_json: bool) -> int:
 
 
 _SHORT_NAMES = {"--samples": "-n", "--output": "-o"}
+_BEFORE_HEADER = ("--header=", "header=", "--teacher-option=header=")
 _NOT_REPEATED = ("--fresh", "--rejudge")  # omitted from suggested commands: they would discard progress
 
 
@@ -105,11 +108,18 @@ def program() -> str:
 
 def changed_command(changes: Mapping[str, str]) -> str:
     """The current command line, quoted for a shell, with the options in `changes` set."""
-    arguments = [argument for argument in sys.argv[1:] if argument not in _NOT_REPEATED]
+    arguments = [argument for argument in _without_secrets(sys.argv) if argument not in _NOT_REPEATED]
     for option, value in changes.items():
         arguments = _without_option(arguments, option)
         arguments += [option, value]
     return f"{program()} {shlex.join(arguments)}"
+
+
+def _without_secrets(command: list[str]) -> Iterator[str]:
+    """The arguments of a command, without the values that were typed for headers."""
+    for previous, argument in pairwise(command):
+        start = next((start for start in _BEFORE_HEADER if argument.startswith(start)), "")
+        yield start + without_secret(argument.removeprefix(start)) if start or previous == "--header" else argument
 
 
 def _without_option(arguments: list[str], option: str) -> list[str]:

@@ -42,6 +42,7 @@ from halo_forge.models.gpu_advice import install_extra, unused_gpu_warning
 from halo_forge.models.hub_gguf import HubGGUF
 from halo_forge.models.packages import not_installed
 from halo_forge.models.remote.address import EXAMPLE, Address, api_key, parse_addresses
+from halo_forge.models.remote.credentials import Credentials
 
 if TYPE_CHECKING:
     from halo_forge.models.llamacpp.build import Gpu
@@ -84,6 +85,7 @@ class ModelSource:
     why: str = ""  # the kind of model, which explains the choice of engine; empty if the user chose the engine
     otherwise: str | None = None  # the engine to use if `engine` cannot run this particular model
     hub_gguf: HubGGUF | None = None  # a GGUF file on the hub; `hub_id` is only for Hugging Face checkpoints
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)  # as ``--header`` has them
 
     @property
     def further_addresses(self) -> tuple[Address, ...]:
@@ -171,6 +173,7 @@ def _open_remote(request: EngineRequest) -> Engine:
             address,
             request.settings,
             key=api_key(os.environ),
+            headers=request.source.headers,
             concurrency=request.concurrency,
             longest_answer=request.longest_answer,
             chosen=request.chosen,
@@ -241,6 +244,9 @@ def check_request(request: EngineRequest) -> None:
     source = request.source
     if request.concurrency is not None and source.address is None:
         raise ModelError(f"--concurrency is for servers; {source.engine} chooses its own concurrency")
+    if source.headers and source.engine != SERVER:
+        raise ModelError(f"--header is for servers; engine {source.engine} does not send it")
+    Credentials.of(None, source.headers, os.environ)  # reports a missing variable before anything slow begins
     if request.options and source.engine in ENGINES and source.engine not in _OPTION_ENGINES:
         raise ModelError(f"--engine-option is for the engines {', '.join(_OPTION_ENGINES)}; {source.engine} has none")
     if request.options and source.engine in GGUF_ENGINES:

@@ -44,6 +44,7 @@ class AnswerFault(StrEnum):
     NO_BODY = "no_body"
     LOOPS = "looping_answers"
     CHAT_AS_COMPLETION = "chat_as_completion"
+    TOKEN_MARKERS = "token_markers"
 
 
 MIN_SAMPLES, MIN_SHARE = 3, 0.1  # a fault is reported only if this many samples, and this share, have it
@@ -53,6 +54,7 @@ DESCRIPTIONS = {
     AnswerFault.NO_BODY: "leave the function without a body",
     AnswerFault.LOOPS: "repeat themselves until they are cut off",
     AnswerFault.CHAT_AS_COMPLETION: "are chat answers and not completions",
+    AnswerFault.TOKEN_MARKERS: "have a tokenizer's markers in place of their spaces",
 }
 """Each completes "5 of 16 samples …"."""
 
@@ -67,6 +69,7 @@ _NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "
 # It also loops if zlib shrinks its last 800 bytes to a fifth: "int a = 0;", "int b = 0;", …
 _COMPRESSED_WINDOW, _LOOP_COMPRESSION = 800, 5
 _INDENTATION = re.compile(r"^[ \t]+", re.MULTILINE)
+_SPACE_MARKERS = "\u0120\u2581"  # of byte-level BPE, and of SentencePiece
 _ADVISED_PENALTY = 1.1
 _CHAT_SETTINGS = ("stop_after_code", "thinking", "think_budget", "reasoning_effort")
 _MORE_TEXT = "_more_text_"  # stands for what the model would have written next
@@ -106,6 +109,8 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
         return None if verdict.passed else AnswerFault.LOOPS
     if sample.episode is not None or sample.finish_reason not in _ANSWERED_FINISH_REASONS:
         return None
+    if not verdict.passed and " " not in text and any(marker in text for marker in _SPACE_MARKERS):
+        return AnswerFault.TOKEN_MARKERS
     if problem.suffix is not None:  # in fill-in-the-middle, no code or a bare `pass` may be right
         return AnswerFault.LOOPS if _is_cut_in_a_loop(problem, sample, verdict) else None
     if sample.form is SampleForm.COMPLETION and is_chat_answer(text):
@@ -196,6 +201,8 @@ def has_completion_prompts(run: JSONObject) -> bool:
 
 def remedy(fault: AnswerFault, result: Result) -> str:
     """What to do about a fault that many of a result's samples have."""
+    if fault is AnswerFault.TOKEN_MARKERS:
+        return "their tokens were not decoded, so check the tokenizer's files and the version of the server"
     if not is_generated(result.run):  # the samples came from a file
         if fault is AnswerFault.CHAT_AS_COMPLETION:
             return "other harnesses would append them to the prompt, so store them under the key 'solution'"

@@ -14,7 +14,7 @@ from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.function import FUNCTION_OWNED_SETTINGS
 from halo_forge.models.messages import as_object
-from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request, find_model
+from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request
 from halo_forge.models.token_limit import TokenLimit
 from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
@@ -64,7 +64,7 @@ class ModelRequest:
         problems = chosen.problems.problems
         chooses_gap_limit = spec.max_tokens is None and problems[0].suffix is not None
         spec = spec.for_problems(chosen.selection.problems)  # all shards need the same defaults
-        source = _FUNCTION if callable(spec.model) else find_model(str(spec.model), spec.engine)
+        source = _FUNCTION if callable(spec.model) else spec.source_of(str(spec.model))
         _check_overrides(spec, problems, listener)
 
         few_shot = load_few_shot(spec, chosen.selection, listener)

@@ -18,7 +18,7 @@ from datetime import date
 from os.path import expanduser
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import AfterValidator, field_validator, model_validator
+from pydantic import AfterValidator, Field, field_validator, model_validator
 
 from halo_forge import _compat
 from halo_forge.answers.protocols import find_protocol
@@ -28,6 +28,8 @@ from halo_forge.judge.client import default_workers
 from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.fim import parse_template
 from halo_forge.models.function import ModelFunction
+from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.models.remote.credentials import parse_headers
 from halo_forge.models.token_limit import ANSWER_TOKENS
 from halo_forge.runs.fields import (
     SCRIPTED,
@@ -72,7 +74,7 @@ _NOT_FOR_FIM = (
     "stop_after_code",
 )  # fmt: skip
 _NOT_FOR_AGENT_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
-_NOT_FOR_FUNCTIONS = ("protocol", "sampling", "engine", "engine_option", "request_field", "concurrency")
+_NOT_FOR_FUNCTIONS = ("protocol", "sampling", "engine", "engine_option", "request_field", "header", "concurrency")
 _NOT_REPEATED = ("output", "fresh", "rejudge", "retry_refused", "html", "track", "workers")
 _CONVERTED_FIELDS = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
@@ -199,6 +201,7 @@ class RunSettings(ScoreSettings, frozen=True):
     engine: str = "auto"
     engine_option: Annotated[Mapping[str, str], parsed_by(parse_engine_options)] = {}
     request_field: Annotated[Mapping[str, Any], parsed_by(parse_request_fields)] = {}
+    header: Annotated[Mapping[str, str], parsed_by(parse_headers), Field(repr=False)] = {}
     concurrency: Annotated[int | None, between(1, 1024)] = None
     model_name: str | None = None
     rejudge: bool = False
@@ -314,6 +317,10 @@ class RunSettings(ScoreSettings, frozen=True):
         tries = self.max_tries if self.max_tries > 1 else None
         return SamplingSettings(**defaults | self._given_sampling(), protocol=harness, tries=tries)
 
+    def source_of(self, model: str) -> ModelSource:
+        """Where `model` is, with the engine and the headers of these settings."""
+        return replace(find_model(model, self.engine), headers=self.header)
+
     def chosen_sampling(self) -> dict[str, str]:
         """The names of the sampling settings that the user set, each mapped to the option that set it."""
         chosen = {name: option_of(name) for name in self._given_sampling()}
@@ -402,7 +409,7 @@ class RunSpec(RunSettings, frozen=True):
 
     def command_line(self) -> list[str] | None:
         """The options of ``benchmark run`` that repeat this run; ``None`` if none do, or if they may hold a secret."""
-        has_secrets = self.request_field or self.cluster or any(sign in str(self.model) for sign in "@?")
+        has_secrets = self.request_field or self.header or self.cluster or any(sign in str(self.model) for sign in "@?")
         if (
             has_secrets
             or type(self) is not RunSpec
@@ -447,6 +454,10 @@ class StageSpec(RunSpec, frozen=True):
 
 class PhaseSpec(RunSpec, frozen=True):
     """A phase of a training. Its seed is derived, so it is left out if a teacher's server refuses it."""
+
+    def source_of(self, model: str) -> ModelSource:
+        """Where `model` is, with the engine and the headers of these settings."""
+        return replace(find_model(model, self.engine), headers=self.header)
 
     def chosen_sampling(self) -> dict[str, str]:
         return {name: option for name, option in super().chosen_sampling().items() if name != "seed"}

@@ -10,6 +10,7 @@ NOT_FOR_RAFT = {
     "shard": "a training needs the samples of all problems",
     "model_name": "results are named after the base model and the cycles",
     "concurrency": "a server's model cannot be trained; a teacher takes it with --teacher-option",
+    "header": "a server's model cannot be trained; a teacher takes it with --teacher-option",
     "request_field": "a server's model cannot be trained; a teacher takes it with --teacher-option",
     "greedy": "training needs varied samples; benchmark full tests greedily by itself",
     "sampling": "the base and the trained model must be sampled alike, whatever their files say",

@@ -14,7 +14,7 @@ from typing import Any, get_args
 
 from halo_forge.errors import ModelError, UserError, convert_errors, did_you_mean
 from halo_forge.models.base import ReasoningEffort
-from halo_forge.models.registry import ENGINES, EngineRequest, check_request, find_model
+from halo_forge.models.registry import ENGINES, EngineRequest, check_request
 from halo_forge.runs.fields import several
 from halo_forge.runs.spec import RunSettings
 from halo_forge.types import JSONObject
@@ -24,8 +24,9 @@ _MODEL_SPECIFIC = ("engine", "engine_option", "thinking", "reasoning_effort", "t
 _NOT_SHARED = (*_MODEL_SPECIFIC, "prompt_revision")  # the plan has the revision once, for student and teacher
 _SAMPLING = ("max_tokens", "temperature", "top_p", "top_k", "min_p", "presence_penalty", "repetition_penalty")
 _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
-_KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "concurrency", "request_field", *_PRICES)
-_REPEATABLE = ("engine_option", "request_field")
+_KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "concurrency", "request_field", "header", *_PRICES)
+_REPEATABLE = ("engine_option", "request_field", "header")
+_NOT_IN_IDENTITY = ("concurrency", "header")
 _START = r"""(?<![\w'"`-])--"""  # not within a path such as models--owner--model, nor quoted by another program
 # An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
 _VALUE = "|".join((r"-?\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
@@ -99,7 +100,7 @@ class Teacher:
         """Raise `ModelError` for an unknown kind of model, or an option that its engine lacks. No model is read."""
         settings = self.settings
         try:
-            source = find_model(self.model, settings.engine)
+            source = settings.source_of(self.model)
             sampling = settings.sampling_settings()
             request = EngineRequest(
                 source, sampling, longest_prompt=0, concurrency=settings.concurrency, options=settings.engine_option
@@ -111,5 +112,9 @@ class Teacher:
 
     def identity(self) -> JSONObject:
         """The model and settings that determine the teacher's samples, limited to those that it can override."""
-        own = {name: value for name, value in self.settings.given().items() if name in _KEYS and name != "concurrency"}
+        own = {
+            name: value
+            for name, value in self.settings.given().items()
+            if name in _KEYS and name not in _NOT_IN_IDENTITY
+        }
         return {"model": self.model, **own}

@@ -10,6 +10,7 @@ import pytest
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models.base import SamplingSettings, capabilities
 from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.credentials import Credentials
 from halo_forge.models.remote.engine import OpenAIEngine, default_sampling
 from halo_forge.runs.fields import parse_request_fields
 from halo_forge.types import Anomaly
@@ -79,10 +80,10 @@ def test_what_is_left_to_the_server_is_neither_sent_nor_switched_off() -> None:
 def test_llama_server_shows_its_defaults() -> None:
     params = {"temperature": 0.800000011920929, "top_k": 40, "repeat_penalty": 1.0, "mirostat": 0}
     with serving(pages={"/props": {"default_generation_settings": {"params": params}}}) as server:
-        found = default_sampling(parse_address(server.url, {}), None)
+        found = default_sampling(parse_address(server.url, {}), Credentials())
     assert found == {"temperature": 0.8, "top_k": 40, "repetition_penalty": 1.0}
     with serving() as server:
-        assert default_sampling(parse_address(server.url, {}), None) is None
+        assert default_sampling(parse_address(server.url, {}), Credentials()) is None
 
 
 def test_request_fields_are_merged_into_the_request() -> None:

@@ -114,7 +114,7 @@ class CheckpointsOptions(AllGroups):
     COMMON = ("prompts", "base", "samples", "greedy", "limit", "max_tokens", "output", "html", "dry_run")
     LEFT_OUT: ClassVar = {
         **dict.fromkeys(("model", "model_name"), "the folder has the models"),
-        **dict.fromkeys(("concurrency", "request_field"), "no server is asked"),
+        **dict.fromkeys(("concurrency", "request_field", "header"), "no server is asked"),
     }
 
     folder: Annotated[str, options.path_argument(metavar="FOLDER", help="The trainer's output.")]

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from halo_forge.models.messages import as_object
-from halo_forge.models.remote.failures import AnswerFailed, count_in, reports_loop
+from halo_forge.models.remote.failures import BrokenStream, count_in, reports_loop
 from halo_forge.models.remote.token_counts import read_usage
 from halo_forge.models.remote.tool_calls import CallReader
 from halo_forge.models.wire import anthropic, responses
@@ -54,8 +54,15 @@ class PartialAnswer:
                 thoughts = "".join(_split_content(message[name]))
         self.calls.add(message)
         self.chat_echo.add(message)
+        self.add_text(thoughts, text)
+
+    def add_text(self, thoughts: str, text: str) -> None:
         self.text.append(text)
         self.reasoning.append(thoughts)
+
+    def add_token_ids(self, ids: list[int]) -> None:
+        self.token_ids = [] if self.token_ids is None else self.token_ids
+        self.token_ids += ids
 
     def ends_in_loop(self, *, streamed: bool) -> bool:
         """Whether the last tokens are all equal, apart from white space. A stream has one token in each event."""
@@ -109,7 +116,7 @@ def finish_message(reply: PartialReply, message: anthropic.MessageReader) -> Non
     answer = reply.answers[0]
     answer.reason = answer.reason or message.stop_reason
     if answer.reason is None:
-        raise AnswerFailed("the stream ended before the answer did")
+        raise BrokenStream("the stream ended before the answer did")
     answer.add(message.message())
     answer.other_echo = message.echo()
     reply.model = message.model
@@ -127,8 +134,7 @@ def _read_completions(reply: PartialReply, choices: list[object]) -> None:
 def _read_choice(choice: JSONObject, answer: PartialAnswer) -> None:
     answer.add(as_object(choice.get("delta") or choice.get("message") or choice))
     if isinstance(ids := choice.get("token_ids"), list) and all(type(token) is int for token in ids):
-        answer.token_ids = [] if answer.token_ids is None else answer.token_ids
-        answer.token_ids += ids
+        answer.add_token_ids(ids)
     if reason := choice.get("finish_reason"):
         answer.reason = str(reason)
         # OpenRouter maps some of a provider's failures to "stop"

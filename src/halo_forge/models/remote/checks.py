@@ -55,7 +55,7 @@ class AnswerChecks:
         """The name of the model that wrote an answer, as far as the server reveals it."""
         if self._model.kind is LLAMACPP and choice.model == self._model.name:  # old versions echo the requested name
             return self._model.answered_as or choice.model
-        return choice.model
+        return self._model.name if choice.model and choice.model == self._model.asked_as else choice.model
 
     def anomalies(self, choice: Choice, prompt: str, max_tokens: int) -> tuple[Anomaly, ...]:
         """How an answer differs from the request. Raises `ModelError` if the server ignores the thinking switch."""

@@ -8,7 +8,7 @@ In this package, `requesting` gets the samples of one request, `request_format` 
 response, and `http` retries it. This module decides whether failures concern single samples or the whole run.
 
 Limits: no server guarantees that a sample is independent of the other requests that it processes, so
-`ModelInfo.deterministic` is false. ``Sample.seed`` is ``None`` if the server accepts no seed. Servers other than
+`ModelInfo.deterministic` is false. ``Sample.seed`` is ``None`` if the server accepts no seed. Most other servers than
 llama-server, vLLM and SGLang apply their own top-k and penalties. The module `prompts` chooses between chat and
 completion prompts.
 """
@@ -25,17 +25,16 @@ from itertools import chain
 from pathlib import PurePath
 from typing import TypeVar
 
-import httpx
-
 from halo_forge.errors import EngineError
 from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
 from halo_forge.models.prompting import style_of
-from halo_forge.models.remote import servers
+from halo_forge.models.remote import connection, servers
 from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.affinity import SlotAffinity
 from halo_forge.models.remote.continuation import Continuation
+from halo_forge.models.remote.credentials import Credentials
 from halo_forge.models.remote.fingerprint import take_fingerprint
 from halo_forge.models.remote.http import RetryPolicy, ServerClient
 from halo_forge.models.remote.prompts import find_prompts, known_tokens
@@ -68,6 +67,7 @@ class OpenAIEngine:
         settings: SamplingSettings,
         *,
         key: str | None = None,
+        headers: Mapping[str, str] | None = None,
         concurrency: int | None = None,
         retry: RetryPolicy | None = None,
         longest_answer: int | None = None,
@@ -84,6 +84,7 @@ class OpenAIEngine:
             has_others: whether the run has other servers. If so, the engine gives up on this one sooner.
             dry_run: if true, nothing is generated, not even to test the model's name.
         """
+        credentials = Credentials.of(key, headers or {}, os.environ)
         style = style_of(settings, PromptStyle.CHAT)
         answer_tokens = settings.max_total_tokens if longest_answer is None else longest_answer
         if retry is None:
@@ -94,7 +95,7 @@ class OpenAIEngine:
             served = await servers.find_served_model(client, address, style, dry_run=dry_run)
             return await find_prompts(client, served, settings)
 
-        model, self._prompt_choice = _ask_with_short_retries(address, key, find)
+        model, self._prompt_choice = _ask_with_short_retries(address, credentials, find)
         style = self._prompt_choice.style
         self._dry_run = dry_run
         self.settings = servers.settings_for_server(settings, style, model)
@@ -107,8 +108,8 @@ class OpenAIEngine:
             model.slots is not None and self._max_conversations <= model.slots and not settings.reuses_prompts
         )
         self._concurrency = self._max_conversations if self._uses_affinity else (concurrency or model.kind.concurrency)
-        self._is_hosted = model.kind.is_generic and not address.is_local and key is not None
-        self._client = ServerClient(address, key, retry)
+        self._is_hosted = model.kind.is_generic and not address.is_local and credentials.has_key
+        self._client = ServerClient(address, credentials, retry)
         self._client.root = model.root or self._client.root
         self._requester = Requester(self._client, request_format, self.settings, chosen or {}, self._concurrency)
         self._continuation = Continuation(self._requester)
@@ -117,7 +118,7 @@ class OpenAIEngine:
             name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
             source=f"{address.base}{'' if address.api is None else address.api.value}#{model.name}",
             engine="openai",
-            engine_version=f"httpx {httpx.__version__}, server: {model.kind.name}",
+            engine_version=f"{connection.LIBRARY}, server: {model.kind.name}",
             runs_as=(f"server: {model.kind.name}",),
             deterministic=False,
         )
@@ -253,16 +254,18 @@ def _parallel_conversations(model: ServedModel, address: Address) -> int:
     return max(1, int(slots)) if slots.isascii() and slots.isdecimal() else 1
 
 
-def default_sampling(address: Address, key: str | None) -> dict[str, float] | None:
+def default_sampling(address: Address, credentials: Credentials) -> dict[str, float] | None:
     """The server's own sampling settings, named as in `SamplingSettings`; ``None`` if it does not show them."""
-    return _ask_with_short_retries(address, key, lambda client: servers.default_sampling(client, address))
+    return _ask_with_short_retries(address, credentials, lambda client: servers.default_sampling(client, address))
 
 
-def _ask_with_short_retries(address: Address, key: str | None, ask: Callable[[ServerClient], Awaitable[T]]) -> T:
+def _ask_with_short_retries(
+    address: Address, credentials: Credentials, ask: Callable[[ServerClient], Awaitable[T]]
+) -> T:
     """Call `ask` with a client that retries briefly: a starting server gets time, and a dead one is reported soon."""
 
     async def ask_and_close() -> T:
-        async with aclosing(ServerClient(address, key, _STARTUP_RETRIES)) as client:
+        async with aclosing(ServerClient(address, credentials, _STARTUP_RETRIES)) as client:
             return await ask(client)
 
     with closing(EventLoopThread()) as loop:

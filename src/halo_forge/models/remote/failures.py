@@ -9,11 +9,11 @@ from __future__ import annotations
 import email.utils
 import re
 import time
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass
+from http import HTTPStatus
 from typing import Any
-
-import httpx
 
 from halo_forge.errors import EngineError
 from halo_forge.models.messages import as_object, as_objects
@@ -65,6 +65,21 @@ _ESCAPED_SPACE = re.compile(r"\\++[nrt]")  # \n in JSON, or \\n in the arguments
 # HTTP statuses that say by themselves that the request is not at fault: the key, the account, time, or load.
 _SERVER_FAULT_STATUSES = frozenset({401, 402, 408, 429, 504, 524, 529})
 _ONLY_RESPONSES = re.compile(r"v1/responses|responses api|not a chat model|operation (does not work|is unsupported)")
+
+
+@dataclass(frozen=True, slots=True)
+class Response:
+    """An HTTP response, with the text of its `request`. That of a stream has no `text`."""
+
+    status: int
+    reason: str
+    headers: Mapping[str, str]
+    request: str
+    text: str = ""
+
+    @property
+    def is_success(self) -> bool:
+        return 200 <= self.status < 300
 
 
 class RequestRejected(Exception):
@@ -175,6 +190,14 @@ class AnswerFailed(TransientError):
     """The server accepted the request, but did not return a complete answer. Each retry may cost tokens."""
 
 
+class BrokenStream(AnswerFailed):
+    """A stream ended before its answer did, and the server gave no reason."""
+
+
+class ProxyFailed(TransientError):
+    """The proxy could not be reached, or did not connect to the server."""
+
+
 class EmptyAnswer(AnswerFailed):
     """The server ended the answer in the usual way, but generated no text and no tokens."""
 
@@ -208,24 +231,24 @@ def reports_server_fault(message: str) -> bool:
     return _SERVER_FAULT.search(unquoted) is not None
 
 
-def failure(response: httpx.Response, content: JSONObject | None, key: str | None) -> Exception:
-    """Build the exception for an error response, with a one-line message in which the API key is masked.
+def failure(response: Response, content: JSONObject | None, masked: Callable[[str], str]) -> Exception:
+    """Build the exception for an error response, with a one-line message in which secrets are masked.
 
     `content` is the parsed body, or its `reported_error` if the HTTP status is 200.
     """
     details = as_object(as_object(content).get("error"))
-    status = response.status_code
+    status = response.status
     if response.is_success:  # gateways and streams report an error this way, with the HTTP status as its code
         code = details.get("code")
-        status = code if type(code) is int and 400 <= code < 600 else httpx.codes.BAD_GATEWAY
+        status = code if type(code) is int and 400 <= code < 600 else HTTPStatus.BAD_GATEWAY
         if (details.get("code") or details.get("type")) in _RATE_LIMIT_CODES:
-            status = httpx.codes.TOO_MANY_REQUESTS
-    message = without_key(f"HTTP {response.status_code}: {_error_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
-    rejected = RequestRejected(status, message, details, response.request.content.decode(errors="replace"))
+            status = HTTPStatus.TOO_MANY_REQUESTS
+    message = masked(f"HTTP {response.status}: {_error_message(response, content)}")[:_MAX_MESSAGE_CHARS]
+    rejected = RequestRejected(status, message, details, response.request)
     pause_s = _retry_after(response.headers.get("retry-after", ""))
     # A service that holds credit for the running requests says when to come back.
-    busy = status == httpx.codes.TOO_MANY_REQUESTS or (status == httpx.codes.PAYMENT_REQUIRED and pause_s > 0)
-    may_be_temporary = (busy or status in _RETRIED_STATUSES or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
+    busy = status == HTTPStatus.TOO_MANY_REQUESTS or (status == HTTPStatus.PAYMENT_REQUIRED and pause_s > 0)
+    may_be_temporary = (busy or status in _RETRIED_STATUSES or status >= 500) and status != HTTPStatus.NOT_IMPLEMENTED
     waiting_is_useless = rejected.code == _NO_QUOTA_CODE or rejected.is_about_context or rejected.is_about_tool_call
     if not may_be_temporary or waiting_is_useless or _ABOVE_RATE_LIMIT in message:
         return rejected
@@ -234,9 +257,9 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
     return error_type(message, status=status, busy=busy, retry_after_s=pause_s, may_be_refusal=may_be_refusal)
 
 
-def non_json_error(body: bytes, key: str | None, error_type: type[TransientError]) -> TransientError:
+def non_json_error(body: bytes, masked: Callable[[str], str], error_type: type[TransientError]) -> TransientError:
     """The exception for a reply that has a status of success, but is not JSON, such as the page of a firewall."""
-    text = without_key(one_line(_HTML_TAGS.sub(" ", body[:_MAX_PAGE_BYTES].decode(errors="replace"))), key)
+    text = masked(one_line(_HTML_TAGS.sub(" ", body[:_MAX_PAGE_BYTES].decode(errors="replace"))))
     message = f"the reply is not JSON: {text or 'it is empty'}"[:_MAX_MESSAGE_CHARS]
     return error_type(message, may_be_refusal=not reports_server_fault(text))
 
@@ -260,11 +283,6 @@ def _words_only(text: str) -> str:
     return " ".join(re.findall(r"\w+", text.lower()))
 
 
-def without_key(text: str, key: str | None) -> str:
-    """A server's text with the API key masked, because some servers echo the key."""
-    return text if key is None else text.replace(key, "[key]")
-
-
 def one_line(text: str) -> str:
     """A server's text without line ends and control characters."""
     return " ".join("".join(c if c.isprintable() else " " for c in text).split())
@@ -276,8 +294,8 @@ def count_in(counts: object, *keys: str) -> int | None:
     return next((value for value in values if type(value) is int and value >= 0), None)
 
 
-def _error_message(response: httpx.Response, content: JSONObject | None) -> str:
-    if response.is_redirect:
+def _error_message(response: Response, content: JSONObject | None) -> str:
+    if 300 <= response.status < 400:
         location = response.headers.get("location")
         return "a redirect without a location" if location is None else one_line(f"it has moved to {location}")
     error: Any = content
@@ -289,7 +307,7 @@ def _error_message(response: httpx.Response, content: JSONObject | None) -> str:
     if error is not None:
         return one_line(" ".join(map(str, [error, *provider_messages])))
     text = str((content or {}).get("error")) if response.is_success else _HTML_TAGS.sub(" ", response.text)
-    return one_line(text) or response.reason_phrase
+    return one_line(text) or response.reason
 
 
 def _retry_after(header: str) -> float:

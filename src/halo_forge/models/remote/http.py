@@ -12,42 +12,45 @@ keeps waiting while any other request receives tokens.
 from __future__ import annotations
 
 import asyncio
-import functools
 import json
 import logging
 import math
 import random
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
 from urllib.parse import urlsplit
 
-import httpx
+import aiohttp
 
 from halo_forge._util.verbose import show
 from halo_forge.errors import EngineError
+from halo_forge.models.remote import connection
 from halo_forge.models.remote.address import Address
+from halo_forge.models.remote.credentials import Credentials
 from halo_forge.models.remote.failures import (
     AnswerFailed,
+    BrokenStream,
     NoAnswer,
     RequestRejected,
+    Response,
     TransientError,
     failure,
     non_json_error,
     reported_error,
     reports_loop,
-    without_key,
 )
+from halo_forge.models.remote.plain_events import PlainEvent, plain_event
+from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import JSONObject
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 _log = logging.getLogger(__name__)
-_tls_context = functools.cache(httpx.create_ssl_context)  # a context is slow to create
 
-_CONNECT_TIMEOUT_S = 10.0
+_EVENTS_BEFORE_TOKENS = 8  # a stream may start with a few events, and then be silent during hidden thinking
 _FAILURES_BEFORE_WARNING = 3  # failures of one request before a warning is logged
 ANTHROPIC_HOST = "api.anthropic.com"
 _ANTHROPIC_VERSION = "2023-06-01"
@@ -65,6 +68,7 @@ class RetryPolicy:
     first_delay_s: float = 0.5  # pause after the first failure; doubled with each failure, up to `max_delay_s`
     max_delay_s: float = 10.0
     max_failed_answers: int = 5  # give up on a request after this many answers that broke off or were refused
+    stall_s: float = 1200.0  # how long a stream whose tokens were flowing may send nothing, not even a comment
 
     def delay_s(self, failures: int) -> float:
         """The seconds to wait before the next attempt, after the given number of failures."""
@@ -72,7 +76,7 @@ class RetryPolicy:
 
 
 class Reader(Protocol[T_co]):
-    """Parses one reply of a server. Both methods raise `TransientError` if the reply is broken."""
+    """Parses one reply of a server. Its methods raise `TransientError` if the reply is broken."""
 
     @property
     def is_done(self) -> bool:
@@ -80,6 +84,9 @@ class Reader(Protocol[T_co]):
 
     def feed(self, event: JSONObject) -> None:
         """Parse one JSON object from the server: the next event of a streamed reply, or a whole unstreamed reply."""
+
+    def feed_plain(self, event: PlainEvent) -> None:
+        """Like `feed`, for an event that only adds text."""
 
     def finish(self, *, streamed: bool) -> T_co:
         """The parsed result, once the whole reply has been fed."""
@@ -96,22 +103,27 @@ class ObjectReader:
     def feed(self, event: JSONObject) -> None:
         self._content = event
 
+    def feed_plain(self, event: PlainEvent) -> None:
+        """Such a reply has no use for a model's text."""
+
     def finish(self, *, streamed: bool) -> JSONObject:
         return self._content
 
 
 @dataclass(slots=True)
 class _Attempt:
-    """The state of one attempt at a request: the time of its last activity, and whether its stream has started."""
+    """The state of one attempt at a request."""
 
-    active_at: float
+    active_at: float  # its start, or its last event
+    heard_at: float = 0.0  # its last data, which may be a comment
+    events: int = 0
     is_streaming: bool = False
 
 
 class ServerClient:
     """An HTTP client for one server. It tracks when the server last answered any request, to detect outages."""
 
-    def __init__(self, address: Address, key: str | None, retry: RetryPolicy) -> None:
+    def __init__(self, address: Address, credentials: Credentials, retry: RetryPolicy) -> None:
         self.base = address.base
         self.root = address.base.removesuffix("/v1")  # the base URL of a server's native API
         self.host = urlsplit(address.base).hostname
@@ -120,12 +132,11 @@ class ServerClient:
         self.open_requests = 0
         self._open_streams = 0  # the number of answers that are being streamed
         self._failing_since = -math.inf  # the first failure after the server last sent anything
-        self._key = key
+        self._credentials = credentials
         self._warned_at = -math.inf
         self.is_local = address.is_local
-        # One client for each concurrent request: a shared connection pool checks every connection on each request.
-        # With 128 open connections that took 7 ms of CPU time per request, against 1.5 ms this way.
-        self._idle_clients: list[httpx.AsyncClient] = []
+        self.header_names: set[str] = set()  # of all responses; they show a gateway
+        self._connections = connection.Connections(address)
 
     @property
     def outage_s(self) -> float | None:
@@ -156,7 +167,7 @@ class ServerClient:
             EngineError: the server has been unavailable for too long.
         """
         if body is not None:  # the key is in the headers, but a user may have put it into a field too
-            show(f"request to {url}", lambda: without_key(json.dumps(body), self._key))
+            show(f"request to {url}", lambda: self._credentials.masked(json.dumps(body)))
 
         retry = self.retry
         last_attempt = time.monotonic()
@@ -211,103 +222,117 @@ class ServerClient:
             return {}
 
     async def aclose(self) -> None:
-        while self._idle_clients:
-            await self._idle_clients.pop().aclose()
+        await self._connections.aclose()
 
     def _headers(self, *, as_anthropic: bool = False) -> dict[str, str]:
-        bearer = {} if self._key is None else {"Authorization": f"Bearer {self._key}"}
-        if not as_anthropic:
-            return bearer
-        headers = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
-        # other servers may read only `Authorization`
-        return headers if self.host == ANTHROPIC_HOST else bearer | headers
+        key = self._credentials.key
+        headers = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": key or ""} if as_anthropic else {}
+        if key is not None and not (as_anthropic and self.host == ANTHROPIC_HOST):  # others may read only this one
+            headers["authorization"] = f"Bearer {key}"
+        return {**headers, **self._credentials.headers}
 
     async def _send(self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
-        client = self._idle_clients.pop() if self._idle_clients else self._new_client()
+        text = "" if body is None else json.dumps(body, ensure_ascii=False, separators=(",", ":"))
+        content = text.encode(errors="backslashreplace") or None  # a lone surrogate gets its escape of JSON
         attempt = _Attempt(time.monotonic())
         self.open_requests += 1
         try:
             async with asyncio.timeout(None) as timeout:
                 watchdog = asyncio.create_task(self._time_out_when_silent(attempt, timeout))
                 try:
-                    method = "GET" if body is None else "POST"
-                    async with client.stream(method, url, json=body, headers=headers) as response:
-                        return await self._read(response, reader, attempt)
+                    async with await self._connections.send(url, content, headers) as reply:
+                        self.header_names.update(map(str.lower, reply.headers))
+                        response = Response(reply.status, reply.reason or "", reply.headers, text)
+                        return await self._read(response, reply.content, reader, attempt)
                 finally:
                     watchdog.cancel()
-        except (TimeoutError, httpx.RequestError) as error:
-            text = without_key(str(error) or type(error).__name__, self._key)  # some errors of httpx have no text
-            if isinstance(error, TimeoutError):
-                text = f"nothing arrived for {self.retry.timeout_s:.0f} s"
-            raise (AnswerFailed if attempt.is_streaming else TransientError)(text) from error
+        except connection.ERRORS as error:
+            if timeout.expired():
+                silence = f"nothing arrived for {time.monotonic() - attempt.active_at:.0f} s"
+                raise (AnswerFailed if attempt.is_streaming else TransientError)(silence) from error
+            words = self._credentials.masked(connection.words_of(error))
+            kind = BrokenStream if attempt.is_streaming else TransientError
+            raise self._connections.explained(error) or kind(words) from None
         finally:
             self.open_requests -= 1
             self._open_streams -= attempt.is_streaming
-            self._idle_clients.append(client)
 
     async def _time_out_when_silent(self, attempt: _Attempt, timeout: asyncio.Timeout) -> None:
         while True:
             # Until its answer starts, a request may be queued, so data for any other request counts as activity.
             active_at = attempt.active_at if attempt.is_streaming else max(attempt.active_at, self._last_event_at)
-            left_s = active_at + self.retry.timeout_s - time.monotonic()
-            if left_s <= 0:
+            deadline = active_at + self.retry.timeout_s
+            if attempt.events > _EVENTS_BEFORE_TOKENS:
+                deadline = min(deadline, attempt.heard_at + self.retry.stall_s)
+            if (left_s := deadline - time.monotonic()) <= 0:
                 timeout.reschedule(0)  # a deadline in the past, so `_send` times out now
                 return
-            await asyncio.sleep(left_s)
+            await asyncio.sleep(min(left_s, self.retry.stall_s))
 
-    async def _read(self, response: httpx.Response, reader: Reader[T], attempt: _Attempt) -> T:
-        streamed = response.is_success and response.headers.get("content-type", "").startswith(_STREAM_CONTENT_TYPES)
-        if not streamed:
-            raw = await response.aread()
-            if not response.is_success and not reports_loop(_json_object(raw)):
-                raise failure(response, _json_object(raw), self._key)
-            streamed = raw.lstrip().startswith((b"data:", b"event:"))  # a proxy has changed the content type
-            if not streamed:
-                reader.feed(self._parse_event(response, raw, TransientError))
-                return reader.finish(streamed=False)
-        async for raw in _events(response):
-            if not attempt.is_streaming:
-                self._open_streams += 1
+    async def _read(self, response: Response, body: aiohttp.StreamReader, reader: Reader[T], attempt: _Attempt) -> T:
+        if response.is_success and response.headers.get("content-type", "").startswith(_STREAM_CONTENT_TYPES):
+            return await self._read_stream(response, body, reader, attempt)
+
+        raw = await body.read()
+        if not response.is_success and not reports_loop(_json_object(raw)):
+            response = replace(response, text=raw.decode(errors="replace"))
+            raise failure(response, _json_object(raw), self._credentials.masked)
+        if raw.lstrip().startswith((b"data:", b"event:")):  # a proxy has changed the content type
+            return await self._read_stream(response, body, reader, attempt, raw)
+        reader.feed(self._parse_event(response, raw, TransientError))
+        return reader.finish(streamed=False)
+
+    async def _read_stream(
+        self, response: Response, body: aiohttp.StreamReader, reader: Reader[T], attempt: _Attempt, start: bytes = b""
+    ) -> T:
+        """Feed the events to `reader`. If it is done early, the connection is closed, which makes the server stop."""
+        splitter, has_shortcut = _EventSplitter(start), speedups_enabled()
+        while True:
+            chunk = await body.readany()
+            attempt.heard_at = now = time.monotonic()
+            if events := splitter.events(chunk or b"\n"):
+                self._open_streams += not attempt.is_streaming
                 attempt.is_streaming = True
-            attempt.active_at = self._last_event_at = time.monotonic()
-            reader.feed(self._parse_event(response, raw, AnswerFailed))
-            if reader.is_done:  # the connection is closed with the response, which makes the server stop
-                break
-        return reader.finish(streamed=True)
+                attempt.events += len(events)
+                attempt.active_at = self._last_event_at = now
 
-    def _parse_event(self, response: httpx.Response, raw: bytes, error_type: type[TransientError]) -> JSONObject:
+            for raw in events:
+                if has_shortcut and (plain := plain_event(raw)) is not None:
+                    reader.feed_plain(plain)
+                else:
+                    reader.feed(self._parse_event(response, raw, AnswerFailed))
+                if reader.is_done:
+                    break
+            if reader.is_done or not chunk:
+                return reader.finish(streamed=True)
+
+    def _parse_event(self, response: Response, raw: bytes, error_type: type[TransientError]) -> JSONObject:
         if (event := _json_object(raw)) is None:
-            raise non_json_error(raw, self._key, error_type)
+            raise non_json_error(raw, self._credentials.masked, error_type)
         if (error := reported_error(event)) is not None and not reports_loop(event):
-            raise failure(response, error, self._key)
+            raise failure(response, error, self._credentials.masked)
         return event
 
-    def _new_client(self) -> httpx.AsyncClient:
-        return httpx.AsyncClient(
-            timeout=httpx.Timeout(None, connect=_CONNECT_TIMEOUT_S),
-            verify=_tls_context(trust_env=not self.is_local),
-            trust_env=not self.is_local,  # proxies are not meant for servers on this machine
-        )
 
+@dataclass(slots=True)
+class _EventSplitter:
+    """Finds the JSON texts of a stream, one on each line. Keep-alive comments are skipped."""
 
-async def _events(response: httpx.Response) -> AsyncIterator[bytes]:
-    """Yield the JSON texts of a streamed response, one for each line. Keep-alive comments are skipped."""
-    is_error = False  # whether the server has announced the next data as an error
-    async for line in _lines(response):
-        if (event := _event_data(line)) is not None:
-            yield event
-        elif is_error and line.startswith(b"data:"):
-            yield json.dumps({"error": line.removeprefix(b"data:").decode(errors="replace").strip()}).encode()
-        is_error = line.split() == [b"event:", b"error"]
+    _rest: bytes = b""
+    _is_error: bool = False  # whether the server has announced the next data as an error
 
-
-async def _lines(response: httpx.Response) -> AsyncIterator[bytes]:
-    rest = b""
-    async for chunk in response.aiter_bytes():  # `aiter_lines` also splits at U+2028, which answers may contain
-        *lines, rest = (rest + chunk).split(b"\n")
-        for line in lines:
-            yield line
-    yield rest
+    def events(self, chunk: bytes) -> list[bytes]:
+        """The events that `chunk` completes."""
+        *lines, self._rest = (self._rest + chunk).split(b"\n")
+        events = []
+        for line in filter(None, lines):
+            if (event := _event_data(line)) is not None:
+                events.append(event)
+            elif self._is_error and line.startswith(b"data:"):
+                message = line.removeprefix(b"data:").decode(errors="replace").strip()
+                events.append(json.dumps({"error": message}).encode())
+            self._is_error = event is None and line.split() == [b"event:", b"error"]
+        return events
 
 
 def _event_data(line: bytes) -> bytes | None:

@@ -13,6 +13,8 @@ import re
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass, field, replace
 
+import msgspec
+
 from halo_forge.models.messages import ToolCall
 from halo_forge.models.remote.api_readers import (
     BROKEN_CALLS,
@@ -23,7 +25,8 @@ from halo_forge.models.remote.api_readers import (
     finish_message,
     read_event,
 )
-from halo_forge.models.remote.failures import AnswerFailed, EmptyAnswer, one_line, reports_server_fault
+from halo_forge.models.remote.failures import AnswerFailed, BrokenStream, EmptyAnswer, one_line, reports_server_fault
+from halo_forge.models.remote.plain_events import PlainEvent
 from halo_forge.models.remote.token_counts import read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, JSONObject
@@ -79,6 +82,9 @@ class StartReader:
     def feed(self, event: JSONObject) -> None:
         self.is_done = any(value for name, value in delta_of(event).items() if name != "role")
 
+    def feed_plain(self, event: PlainEvent) -> None:
+        self.is_done = True
+
     def finish(self, *, streamed: bool) -> None:
         return None
 
@@ -113,6 +119,23 @@ class ReplyReader:
             self._early_end = self.ends_here(self._deltas)
         read_event(self._received, event, self.max_tokens)
 
+    def feed_plain(self, event: PlainEvent) -> None:
+        if self.has_tools:  # the thinking goes back in the fields in which it came
+            self.feed(msgspec.to_builtins(event) | {"choices": [msgspec.to_builtins(event.choices[0])]})
+            return
+
+        (choice,), received = event.choices, self._received
+        delta, answer = choice.delta, received.answers[0]
+        thought, text = delta.reasoning_content or delta.reasoning or "", delta.content or ""
+        received.model, received.provider = event.model or received.model, event.provider or received.provider
+        answer.add_text(thought, text)
+        if choice.token_ids is not None:
+            answer.add_token_ids(choice.token_ids)
+        if self.ends_here is not None:
+            self._deltas.add_text(thought, text)
+            self._timings = event.timings
+            self._early_end = self.ends_here(self._deltas)
+
     def finish(self, *, streamed: bool) -> list[Choice]:
         """The answers in the order of their index, once the whole reply has been fed."""
         if self._early_end is not None:
@@ -129,7 +152,7 @@ class ReplyReader:
         if self.is_ollama and answers[0].reason is None and answers[0].ends_in_loop(streamed=streamed):
             answers[0].reason = REPETITION
         if streamed and not self._received.usage and any(answer.reason is None for answer in answers):
-            raise AnswerFailed("the stream ended before the answer did")
+            raise BrokenStream("the stream ended before the answer did")
         return [self._build_choice(answer, usage) for answer in answers[: self.count]]
 
     def _early_stop_choice(self, reason: FinishReason) -> Choice:

@@ -50,6 +50,7 @@ class RequestFormat:
     echo: EchoRules = field(default_factory=EchoRules)  # how the model's earlier thinking is sent back
     may_fall_back: bool = False  # whether chat completions are used if the server does not have `api`
     ollama_context: int | None = None  # the context to ask Ollama for, if its own is too short
+    gateway_fields: Mapping[str, object] = field(default_factory=dict)  # see `GATEWAY_FIELDS`
 
     @classmethod
     def of(cls, model: ServedModel, style: PromptStyle, api: Api | None = None) -> RequestFormat:
@@ -94,7 +95,7 @@ class RequestFormat:
 
     def optional_fields(self, settings: SamplingSettings) -> JSONObject:
         """The fields that are left out if the server refuses them."""
-        fields = optional_fields(self.model, self.api, settings, self.thinking_field)
+        fields = optional_fields(self.model, self.api, settings, self.thinking_field) | dict(self.gateway_fields)
         # Ollama's native API streams by default. Streams from its /v1 API lose the error for a malformed tool call.
         if not self.api.is_ollama_native and not (self.model.kind is OLLAMA and settings.offers_tools):
             fields |= {"stream": True} if self.api in (Api.RESPONSES, Api.MESSAGES) else _STREAMING
@@ -132,7 +133,7 @@ def request_body(
     if fmt.api.is_ollama_native:  # by default, Ollama cuts what does not fit its context
         sampling |= without_none(num_ctx=fmt.ollama_context)
         sampling = {"options": sampling | optional.pop("options", {}), "truncate": False, "shift": False}
-    body = {"model": fmt.model.name, **sampling, **optional, **_prompt_fields(prompt, fmt)}
+    body = {"model": fmt.model.asked_as or fmt.model.name, **sampling, **optional, **_prompt_fields(prompt, fmt)}
     # The caller lowers `max_tokens` to test whether a prompt fits. Anthropic would then refuse a thinking budget that
     # exceeds the limit, and say nothing about the prompt.
     if lowered and (count_in(body.get("thinking"), "budget_tokens") or 0) >= lowered:

@@ -21,7 +21,7 @@ from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.remote import servers
 from halo_forge.models.remote.checks import AnswerChecks
 from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
-from halo_forge.models.remote.failures import EmptyAnswer, NoAnswer, RequestRejected, TransientError
+from halo_forge.models.remote.failures import BrokenStream, EmptyAnswer, NoAnswer, RequestRejected, TransientError
 from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.ollama_context import longer_context
 from halo_forge.models.remote.refusals import RefusalTest, Refused
@@ -29,7 +29,7 @@ from halo_forge.models.remote.reply import Choice, ReplyReader, StartReader
 from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, request_body, without_rejected
 from halo_forge.models.remote.request_limit import Failure, LimitChanged, RequestLimit, control_question, tokens_left
 from halo_forge.models.remote.sampling_fields import ThinkingField, chosen_fields
-from halo_forge.models.remote.server_kinds import OLLAMA, Api
+from halo_forge.models.remote.server_kinds import GATEWAY_FIELDS, OLLAMA, Api
 from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.remote.throttle import Throttle
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
@@ -40,7 +40,12 @@ _log = logging.getLogger(__name__)
 
 _SAMPLES_PER_REQUEST = 4  # only for servers that report the token ids of each sample
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
+_BREAKS_BEFORE_FEWER = 2  # one broken stream may be chance
 _REJECTIONS_BEFORE_OTHER_ECHO = 2  # one rejection may be chance; see `_retry_with_other_echo`
+
+
+class _Crowded(Exception):
+    """A stream keeps breaking while others run. Some servers drop an answer as soon as the next request waits."""
 
 
 class _PromptTooLong(Exception):
@@ -174,13 +179,18 @@ class Requester:
         while True:
             try:
                 async with self._throttle.slot() as limit:
-                    fmt = self.format
+                    fmt = self._current_format()
                     await self._test_tokenizer(request, fmt, test)
                     choices = await self._send_within_limits(self._with_token_healing(request, fmt), fmt, test)
+            except _Crowded:
+                self._throttle.halve(limit, "keep breaking off")
+                continue
             except RequestRejected as rejected:
                 if self._adapt_format(prompt, fmt, rejected):
                     continue
-                if rejected.is_shared_context_full and self._throttle.halve(limit):
+                if rejected.is_shared_context_full and self._throttle.halve(
+                    limit, "overflow the context that they share"
+                ):
                     continue
                 rejections += 1
                 if rejections == _REJECTIONS_BEFORE_OTHER_ECHO:
@@ -193,6 +203,13 @@ class Requester:
                 return fmt, choices
             # One of our stop sequences may have cut the answer off while it was thinking, so ask again without them.
             self.format = replace(self.format, has_seen_thinking=True)
+
+    def _current_format(self) -> RequestFormat:
+        """The format, with the fields for a gateway that the responses so far have shown."""
+        for header in GATEWAY_FIELDS.keys() & self._client.header_names:
+            if not self.format.gateway_fields:
+                self.format = replace(self.format, gateway_fields=GATEWAY_FIELDS[header])
+        return self.format
 
     async def _pause_or_give_up(
         self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected, rejections: int, test: RefusalTest
@@ -252,6 +269,8 @@ class Requester:
             try:
                 test = RefusalTest(partial(self._passes_control, request))
                 choices = await self._send_within_limits(request, fmt, test)
+            except _Crowded:
+                return None
             except RequestRejected as rejection:
                 rejected = rejection
                 continue
@@ -273,7 +292,15 @@ class Requester:
         test: RefusalTest,
         limit: RequestLimit | None = None,
     ) -> list[Choice]:
+        breaks = 0
+
         async def on_failure(failure: TransientError) -> None:
+            nonlocal breaks
+            breaks += isinstance(failure, BrokenStream)
+            if breaks >= _BREAKS_BEFORE_FEWER and limit is not None and self._throttle.running > 1:
+                raise _Crowded
+            if breaks == self._client.retry.max_failed_answers:  # it breaks alone too, so the others were not the cause
+                self._throttle.reset()
             if failure.may_be_refusal:
                 await servers.free_ollama_slot(self._client, fmt.model)
             if limit is not None and await limit.adapt(failure):

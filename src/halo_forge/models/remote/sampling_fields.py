@@ -50,6 +50,8 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         for name, value in kind.extra_fields.items()
         if name not in omitted_names and name not in settings.in_use(OFF_VALUES)
     }
+    if settings.temperature > 0 and "temperature" not in left_to_server:
+        fields |= kind.sampling_switch
     # Any other setting could change the order of the samplers, or the temperature that the prefilter assumes.
     has_other_settings = left_to_server or settings.in_use(OFF_VALUES) or settings.request_fields
     if kind is LLAMACPP and settings.temperature > 0 and not has_other_settings:

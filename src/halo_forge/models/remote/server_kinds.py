@@ -57,6 +57,12 @@ class ServerKind:
     tool_advice: str = "choose a model that can call tools"  # shown to the user if tool calls fail
     overflow: Overflow = Overflow.MAY_REFUSE
     has_props: bool = False  # whether it has llama-server's route ``/props``
+    card_keys: frozenset[str] = frozenset()  # the keys of its listed models, if ``owned_by`` does not identify it
+    sampling_switch: Mapping[str, object] = field(
+        default_factory=dict
+    )  # without these fields, it ignores a temperature
+    # the name for the model with which it was started. Under a listed name, it loads the weights without their adapter
+    started_model: str | None = None
 
     @property
     def is_generic(self) -> bool:
@@ -108,19 +114,35 @@ SGLANG = ServerKind(
 OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4, overflow=Overflow.LOWERS_LIMIT)
 OTHER = ServerKind("unknown", owned_by="", concurrency=16)
 KOBOLDCPP = replace(OTHER, owned_by="koboldcpp", overflow=Overflow.CUTS_PROMPT, has_props=True)
-KINDS = (LLAMACPP, VLLM, SGLANG, OLLAMA, KOBOLDCPP)
+TRANSFORMERS = replace(
+    OTHER,
+    card_keys=frozenset({"id", "object", "created", "owned_by", "status"}),
+    sampling_switch={"generation_config": '{"do_sample": true}'},
+)
+MLX = replace(OTHER, card_keys=frozenset({"id", "object", "created"}), started_model="default_model")
+KINDS = (LLAMACPP, VLLM, SGLANG, OLLAMA, KOBOLDCPP, TRANSFORMERS, MLX)
+
+GATEWAY_FIELDS: Mapping[str, Mapping[str, object]] = {"x-litellm-call-id": {"cache": {"no-cache": True}}}
+"""A header by which a gateway's responses show it -> the request fields that keep it from copying an earlier answer."""
+
+
+def kind_of(card: Mapping[str, object]) -> ServerKind:
+    """The kind of server that lists a model in this way."""
+    matching = (k for k in KINDS if (card.keys() == k.card_keys if k.card_keys else card.get("owned_by") == k.owned_by))
+    return next(matching, OTHER)
 
 
 @dataclass(frozen=True, slots=True)
 class ServedModel:
     """A model as its server describes it."""
 
-    name: str  # the value of "model" in requests
+    name: str  # the value of "model" in requests, unless there is `asked_as`
     kind: ServerKind
     context: int | None = None  # the limit on tokens of prompt and answer together, if the server reports it
     output_cap: int | None = None  # the highest token limit that it takes, if it reports that
     aliases: frozenset[str] = frozenset()  # other names that the server lists for the same weights
     answers_any_name: bool = False  # whether the server ignores the requested name and uses its loaded model
+    asked_as: str | None = None  # see `ServerKind.started_model`
     answered_as: str | None = None  # the model that answers, if the server does not list `name`
     has_ollama_api: bool = False  # false behind a proxy that passes on only ``/v1``
     is_anthropic: bool = False  # whether the server is Anthropic's own

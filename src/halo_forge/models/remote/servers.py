@@ -23,11 +23,10 @@ from halo_forge.models.chat_template import ChatTemplate
 from halo_forge.models.gguf import file_size
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.models.remote.address import API_KEY, Address
-from halo_forge.models.remote.failures import RequestRejected, count_in
+from halo_forge.models.remote.failures import ProxyFailed, RequestRejected, count_in
 from halo_forge.models.remote.http import ANTHROPIC_HOST, ObjectReader, ServerClient
 from halo_forge.models.remote.reply import ReplyReader
 from halo_forge.models.remote.server_kinds import (
-    KINDS,
     LLAMACPP,
     MIN_TOKEN_LIMIT,
     OLLAMA,
@@ -35,6 +34,7 @@ from halo_forge.models.remote.server_kinds import (
     VLLM,
     Api,
     ServedModel,
+    kind_of,
 )
 from halo_forge.types import JSONObject, PromptStyle
 
@@ -87,9 +87,14 @@ async def find_served_model(
         if address.model is None or (dry_run and rejected.status == _NO_VALID_KEY):
             raise rejection_error(rejected, address.base, None) from rejected
     except EngineError as error:
-        connection_error = ModelError(f"{error}; start the server, or correct its address")
+        advice = "start the server, or correct its address"
+        if isinstance(error.__cause__, ProxyFailed):
+            advice = "correct that variable, or add the server to NO_PROXY"
+        connection_error = ModelError(f"{error}; {advice}")
         if address.model is None or dry_run:
             raise connection_error from error
+    if cards and (model := await _started_model(client, address, cards, style, dry_run=dry_run)) is not None:
+        return model
     name = address.model or _only_model(cards, address.base)
     is_llama_swap = cards and cards[0].get("owned_by") == _LLAMA_SWAP
     if is_llama_swap and (model := await _behind_llama_swap(client, name)) is not None:
@@ -114,6 +119,29 @@ async def find_served_model(
         if connection_error is not None:  # the list of models failed too, so the server is down
             raise connection_error from error
     return await _unlisted_model(client, name, cards, answered_as)
+
+
+async def _started_model(
+    client: ServerClient, address: Address, cards: Sequence[JSONObject], style: PromptStyle, *, dry_run: bool
+) -> ServedModel | None:
+    """The model with which the server was started, if that has a name of its own and the user has named no other."""
+    card = cards[-1]  # mlx-lm lists the hub's cache, and then its own model if that is a directory
+    if (alias := kind_of(card).started_model) is None or address.model == alias:
+        return None
+    is_listed = len(cards) == 1 or os.path.isabs(card["id"])
+    if address.model is not None:
+        _log.warning("if this is mlx_lm.server with --adapter-path, only %s#%s has the adapter", address.base, alias)
+        return None
+    try:
+        if not dry_run:
+            await _send_test_request(client, alias, style)
+    except RequestRejected:  # another server with an equally bare list
+        return None
+    except EngineError as error:
+        _log.warning("the server does not answer as '%s', so it is asked for its listed model (%s)", alias, error)
+        return None
+    model = await _from_card(client, card, cards)
+    return replace(model, name=model.name if is_listed else alias, asked_as=alias, aliases=model.aliases | {alias})
 
 
 async def _behind_llama_swap(client: ServerClient, name: str) -> ServedModel | None:
@@ -182,7 +210,7 @@ async def ollama_entry(client: ServerClient, route: str, name: str) -> JSONObjec
 async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSONObject]) -> ServedModel:
     """Build a `ServedModel` from `card`. The other `cards` may list aliases of it."""
     name, owner = card["id"], card.get("owned_by")
-    kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
+    kind = kind_of(card)
     version = None
     owner_is_namespace = name.split("/")[-2:-1] == [owner]  # as in Ollama, where "alice" owns "hf.co/alice/coder"
     if kind is OLLAMA or (kind is OTHER and owner_is_namespace):
@@ -243,7 +271,7 @@ def rejection_error(rejected: RequestRejected, base: str, model: str | None, opt
     if options:
         advice = f"leave out {' or '.join(options)}"
     elif rejected.status in _UNAUTHORIZED_STATUSES:
-        advice = f"set {API_KEY} to a valid key for it"
+        advice = f"set {API_KEY} to a valid key for it, or give one with --header"
     elif rejected.status in NOT_FOUND:
         advice = f"is {base} right, and its model '{model}'?" if model else f"is {base} right? It usually ends in /v1"
     elif rejected.status == _PAYMENT_REQUIRED:

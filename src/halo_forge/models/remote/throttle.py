@@ -1,4 +1,4 @@
-"""Sends fewer requests at once to a server whose parallel requests overflow the context that they share."""
+"""Sends fewer requests at once to a server whose parallel requests make each other fail."""
 
 from __future__ import annotations
 
@@ -13,34 +13,37 @@ _ANSWERS_PER_INCREASE = 50  # answers in a row after which one more concurrent r
 
 
 class Throttle:
-    """Limits the number of concurrent requests, and lowers it when they overflow the server's shared context."""
+    """Limits the number of concurrent requests, and lowers it when they get in each other's way."""
 
     def __init__(self, max_concurrent: int) -> None:
         self._max_limit = self._limit = max_concurrent
-        self._running = self._consecutive_answers = 0
+        self.running = self._consecutive_answers = 0
         self._slot_freed = asyncio.Event()
         self._has_warned = False
 
     @asynccontextmanager
     async def slot(self) -> AsyncIterator[int]:
         """Wait until another request may run. Yields the current limit on concurrent requests."""
-        while self._running >= self._limit:
+        while self.running >= self._limit:
             self._slot_freed.clear()
             await self._slot_freed.wait()
-        self._running += 1
+        self.running += 1
         try:
             yield self._limit
         finally:
-            self._running -= 1
+            self.running -= 1
             self._slot_freed.set()
 
-    def halve(self, failed_at: int) -> bool:
+    def halve(self, failed_at: int, effect: str) -> bool:
         """Set the limit to half of `failed_at`, the limit when a request failed. Returns False if it was already 1."""
         if failed_at > 1 and not self._has_warned:
             self._has_warned = True
-            _log.warning("parallel requests overflow the context that they share at the server; sending fewer at once")
+            _log.warning("parallel requests %s at the server; sending fewer at once", effect)
         self._limit, self._consecutive_answers = min(self._limit, max(1, failed_at // 2)), 0
         return failed_at > 1
+
+    def reset(self) -> None:
+        self._limit = self._max_limit
 
     def note_answer(self) -> None:
         """Count an answer. After many answers in a row, the limit on concurrent requests rises by one."""

@@ -34,7 +34,17 @@ from halo_forge.types.plan import DryRun, Precision, RunPlan
 from halo_forge.version import JUDGE_REVISION, __version__
 
 _PROBLEM_SELECTION_SETTINGS = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
-_NOT_DIGESTED = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
+_NOT_DIGESTED = (
+    "fresh",
+    "rejudge",
+    "retry_refused",
+    "workers",
+    "cluster",
+    "concurrency",
+    "header",
+    "hardware_metrics",
+    "output",
+)
 # The digest has what these files hold, so it does not matter how their paths are written.
 _DIGESTED_BY_CONTENT = ("prompts", "only", "few_shot", "python", "agent_config", "agent_program")
 

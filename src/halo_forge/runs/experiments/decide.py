@@ -200,6 +200,12 @@ def _prepare(
     # Convert `prompts` once for both models, because it may be a one-shot iterator. Each look sets its own `samples`.
     shared: dict[str, Any] = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}
     entries = [_stored_result(model) or RunSpec(**shared, model=model) for model in models]
+    if settings.header:
+        headers = settings.headers_for([_server_suffix(entry) or None for entry in entries])
+        entries = [
+            RunSpec(**entry.given(), header=own) if isinstance(entry, RunSpec) else entry
+            for entry, own in zip(entries, headers, strict=True)
+        ]
     spec = next((entry for entry in entries if isinstance(entry, RunSpec)), None)
     if spec is None:
         raise UserError("both models are results, so nothing is left to sample; compare them with benchmark compare")

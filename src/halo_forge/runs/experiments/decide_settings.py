@@ -34,5 +34,17 @@ class DecideSettings(RunSettings, frozen=True):
 
     def run_settings(self) -> dict[str, Any]:
         """The settings that both runs get."""
-        decision_only = ("require", "margin", "max_samples", "model_name", "output", "html")
+        decision_only = ("require", "margin", "max_samples", "model_name", "output", "html", "header")
         return {name: value for name, value in self.given().items() if name not in decision_only}
+
+    def headers_for(self, servers: Sequence[str | None]) -> list[dict[str, str]]:
+        """The headers of each model, given its server. ``1:NAME`` and ``2:NAME`` are for one model."""
+        shared = {name: value for name, value in self.header.items() if ":" not in name}
+        if shared and len(set(servers) - {None}) > 1:
+            name = next(iter(shared))
+            raise UserError(f"--header {name}: the models have different servers; write 1:{name}=… or 2:{name}=…")
+        return [
+            (shared if server or not any(servers) else {})
+            | {name[2:]: value for name, value in self.header.items() if name.startswith(f"{number}:")}
+            for number, server in enumerate(servers, 1)
+        ]
