@@ -39,6 +39,7 @@ _ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", 
 _LIMIT_NAMES = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
 # These ``sampling`` keys have their own check, are expected to differ, or only say where other values came from.
 _NOT_NOTED = ("prompt_revision", "stop_after_code", "seed", "from_model", "left_to_server", "think_room")
+_TOO_EASY = 0.95  # pass@1
 _MAX_LISTED_NAMES = 3
 _MAX_VALUE_CHARS = 60
 _UNKNOWN = object()
@@ -72,6 +73,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
     estimated = [quote_path(result.path) for result in results if first_try(result).tokens.estimated]
     return [
         *_unfinished_note(results),
+        *_too_easy_note(results),
         *token_limits(results),
         *_same_weights_notes(results),
         *_protocol_warning(_written_by_us(results)),
@@ -186,6 +188,14 @@ def _package_differences(results: Sequence[Result]) -> Iterator[str]:
 def _unfinished_note(results: Sequence[Result]) -> Iterator[str]:
     if len(results) > 1 and any(result.unfinished is not None for result in results):
         yield f"all rates cover only the problems that every run has judged so far: {len(common_problems(results))}"
+
+
+def _too_easy_note(results: Sequence[Result]) -> Iterator[str]:
+    if len(results) < 2 or any((result.pass_at_k.get(1) or 0.0) < _TOO_EASY for result in results):
+        return
+    is_contest = any(str(result.setting("problems", "name")).startswith("livecodebench") for result in results)
+    harder = "swe-bench-verified" if is_contest or any(result.agent for result in results) else "livecodebench:v6"
+    yield f"every model passes at least {_TOO_EASY:.0%}, so this set is too easy to tell them apart; {harder} is harder"
 
 
 def _same_weights_notes(results: Sequence[Result]) -> Iterator[str]:

@@ -12,6 +12,7 @@ Nothing here judges code or runs code from a data set.
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 from functools import partial
 
 from halo_forge.problems.base import ProblemSet, load_selected
@@ -28,6 +29,7 @@ def load_problems(
     until: str | None = None,
     shuffle: int | None = None,
     only: Collection[str] | None = None,
+    is_preview: bool = False,
 ) -> ProblemSet:
     """The problems of a built-in set, a plug-in's set or a file, in order; with `limit`, only the first `limit`.
 
@@ -38,6 +40,7 @@ def load_problems(
         since, until: only problems of contests from and up to this day (``2025-01-31``) or month (``2025-01``).
         shuffle: the seed of a random order, in which the limit then applies.
         only: keep only the problems with these ids, before the limit applies (`ProblemSet.only`).
+        is_preview: whether stand-ins will do for problems that take a large download (`ProblemSet.download`).
 
     Raises:
         ProblemFileError: the set or file does not exist, or has an error. The message is one line,
@@ -45,7 +48,8 @@ def load_problems(
     """
     from halo_forge.problems.registry import load  # pydantic is slow to import, and --help does not need it
 
-    return load_selected(partial(load, name_or_path), Selection.of(limit, since, until, shuffle), only)
+    selection = replace(Selection.of(limit, since, until, shuffle), is_preview=is_preview)
+    return load_selected(partial(load, name_or_path), selection, only)
 
 
 def problem_set_names() -> list[str]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Set
 from dataclasses import dataclass, field, replace
+from datetime import date
 
 from halo_forge._util.files import Record, Source, reject_nan
 from halo_forge.errors import ProblemFileError, closest, pluralise, quote
@@ -18,6 +19,7 @@ from halo_forge.problems.ids import IdIndex, positional_id
 from halo_forge.problems.selection import ALL, Selection, Selector
 from halo_forge.problems.spill import Spill, size_of_tests
 from halo_forge.types import Caveat, JSONObject, Limits, Problem
+from halo_forge.types.plan import Download
 
 LARGE_BYTES = 16 * 1024 * 1024  # once this much of a file has been read, only the selected records are parsed
 
@@ -51,6 +53,8 @@ class ProblemSet:
         earlier_ids: maps the id that earlier versions gave a problem, such as ``line-3``, to the id in its record.
         order: the id of each record of the file, or ``None`` if it was skipped; empty if nothing was left out.
         is_read_whole: false if records of a large file were not read, so that `left_out` lacks their ids.
+        dates: the day of each problem's contest, by id.
+        download: what a run has to fetch, if this is a preview whose problems only stand in for the real ones.
     """
 
     name: str
@@ -66,15 +70,24 @@ class ProblemSet:
     earlier_ids: Mapping[str, str] = field(default_factory=dict)
     order: tuple[str | None, ...] = ()
     is_read_whole: bool = True
+    dates: Mapping[str, date] = field(default_factory=dict)
+    download: Download | None = None
 
     @property
     def hash(self) -> str:
         return problems_hash(self.problems)
 
+    @property
+    def period(self) -> tuple[str, str] | None:
+        """The first and the last day of the problems' contests, if they have any."""
+        days = [self.dates[problem.id] for problem in self.problems if problem.id in self.dates]
+        return (str(min(days)), str(max(days))) if days else None
+
     def summary(self) -> JSONObject:
-        """The hash, count and languages of the problems, as a result file stores them."""
+        """The hash, count, languages and dates of the problems, as a result file stores them."""
         languages = sorted({problem.language.value for problem in self.problems})
-        return {"hash": self.hash, "count": len(self.problems), "languages": languages}
+        dates = {} if self.period is None else {"dates": list(self.period)}
+        return {"hash": self.hash, "count": len(self.problems), "languages": languages, **dates}
 
     def in_training(self) -> ProblemSet:
         """The same set, with `Problem.for_training`."""
@@ -193,15 +206,21 @@ class Format:
 
 
 def build_set(
-    name: str, origin: str, records: Iterable[Record], form: Format, source: Source, selection: Selection = ALL
+    name: str, origin: str, records: Iterable[Record | None], form: Format, source: Source, selection: Selection = ALL
 ) -> ProblemSet:
     """The problem set `name`, with one problem per selected record; `origin` becomes `ProblemSet.source`.
+
+    ``None`` takes the place of a record that is known not to be selected, and was not read.
 
     Raises `ProblemFileError` if a record is invalid, an id is used twice, or there is no problem that can be judged.
     """
     selector, builder = Selector(selection, source), _SetBuilder(source)
-    admitted_positions, bytes_read = [], 0
+    admitted_positions, bytes_read, dates = [], 0, {}
     for position, record in enumerate(records):
+        builder.records = position + 1
+        if record is None:
+            builder.is_read_whole = False
+            continue
         is_large = bytes_read > LARGE_BYTES  # until then, unselected records are parsed too, to report their errors
         bytes_read += record.size
         record_form = form if form.of_record is None else form.of_record(record.data)
@@ -211,17 +230,21 @@ def build_set(
             if is_chosen:
                 admitted_positions.append(position)
             problem = builder.add(position, record, record_form, spills=is_large)
+            if (day := selector.contest_day(record)) is not None:
+                dates[problem.id] = day
             bytes_read += max(0, size_of_tests(problem) - record.size)  # the tests may have been compressed
             has_id_from_other_key = "id" not in record.data and problem.id != positional_id(record)  # as "task_id"
             if form.of_record is not None and has_id_from_other_key:  # earlier versions named it by its position
                 builder.earlier_ids[positional_id(record)] = problem.id
         else:
             builder.is_read_whole = False
-        builder.records = position + 1
         if bytes_read > LARGE_BYTES and selector.is_complete(builder.places.keys()):
             builder.is_read_whole = False
             break
-    full_set = builder.problem_set(name, origin, form.limits)
+    full_set = replace(builder.problem_set(name, origin, form.limits), dates=dates)
+    if dates and selection.shuffle is None and len(admitted_positions) == selection.limit:
+        note = "--limit takes the first problems, which come from only a few contests; --shuffle 0 draws from all"
+        full_set = replace(full_set, notes=(*full_set.notes, note))
     return full_set.keeping(tuple(builder.problems[index] for index in selector.ordered(admitted_positions)))
 
 

@@ -42,7 +42,7 @@ _MULTIPL_E = {
 }
 # File name, problem count and size in MB of each LiveCodeBench update.
 # The set ``v6`` is the sixth update alone, and ``release_v6`` is updates 1 to 6.
-_UPDATES = (
+UPDATES = (
     ("test.jsonl", 400, 1250.0),
     ("test2.jsonl", 111, 713.0),
     ("test3.jsonl", 101, 623.0),
@@ -65,7 +65,7 @@ def _multipl_e(config: str, count: int) -> HubSet:
 
 
 def _livecodebench(first: int, last: int) -> HubSet:
-    files, counts, sizes = zip(*_UPDATES[first - 1 : last], strict=True)
+    files, counts, sizes = zip(*UPDATES[first - 1 : last], strict=True)
     return HubSet(
         "livecodebench/code_generation_lite",
         "0fe84c3912ea0c4d4a78037083943e8f0c4dd505",
@@ -106,8 +106,8 @@ BENCHMARKS: Mapping[str, HubSet] = {
         f"multipl-e:mbpp-{extension}": _multipl_e(f"mbpp-{extension}", count)
         for extension, (_, count) in _MULTIPL_E.items()
     },
-    **{f"livecodebench:v{number}": _livecodebench(number, number) for number in range(1, len(_UPDATES) + 1)},
-    **{f"livecodebench:release_v{number}": _livecodebench(1, number) for number in range(1, len(_UPDATES) + 1)},
+    **{f"livecodebench:v{number}": _livecodebench(number, number) for number in range(1, len(UPDATES) + 1)},
+    **{f"livecodebench:release_v{number}": _livecodebench(1, number) for number in range(1, len(UPDATES) + 1)},
     "bigcodebench": _BIGCODEBENCH,
     "bigcodebench:instruct": replace(_BIGCODEBENCH, form=bigcodebench.INSTRUCT_FORMAT),
 }

@@ -79,14 +79,14 @@ class HubSet:
         for position, file in enumerate(self.files):
             advice = "try again with a network, or give a file"
             with hub_errors(f"data set '{self.repository}'", ProblemFileError, advice):
-                if (path := self._cached_path(file)) is None:
+                if (path := self.cached_path(file)) is None:
                     if not are_all_checked:
                         self._check_download(self.files[position:] if reads_all else [file])
                         are_all_checked = reads_all
                     path = hf_hub_download(self.repository, file, repo_type="dataset", revision=self.revision)
             yield file, path
 
-    def _cached_path(self, file: str) -> str | None:
+    def cached_path(self, file: str) -> str | None:
         from huggingface_hub import try_to_load_from_cache
 
         path = try_to_load_from_cache(self.repository, file, repo_type="dataset", revision=self.revision)
@@ -102,7 +102,7 @@ class HubSet:
         warn_about_partial_downloads(self.repository, "dataset")
         info = HfApi().dataset_info(self.repository, revision=self.revision, timeout=_TIMEOUT_S, files_metadata=True)
         sizes = {file.rfilename: file.size or 0 for file in info.siblings or ()}
-        missing = [file for file in files if self._cached_path(file) is None]
+        missing = [file for file in files if self.cached_path(file) is None]
         needed_bytes = sum(sizes.get(file, 0) for file in missing)
         cache = Path(constants.HF_HUB_CACHE).absolute()
         free = free_bytes(cache)

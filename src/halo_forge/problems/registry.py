@@ -29,6 +29,7 @@ from halo_forge.problems import (
     infilling,
     jsonl,
     kattis,
+    livecodebench_files,
     long_context,
     mbxp,
     rows,
@@ -168,6 +169,8 @@ def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
     if hub_set is None:
         return None
     source = Source(name, ProblemFileError, _known_columns())
+    if base_name == livecodebench_files.NAME:
+        return livecodebench_files.load(name, source, selection)
     records = hub_set.records(source.columns, reads_all=selection.reads_all)
     records = records if data_set is None else data_set.with_questions(records)
     problems = _build(name.replace("+", "-plus"), hub_set.repository, records, source, selection, hub_set.form)

@@ -8,14 +8,15 @@ import heapq
 import re
 from collections.abc import Iterable, Set
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 
 from halo_forge._util.files import Record, Source
 from halo_forge.errors import ProblemFileError, quote
 
 # The date keys of LiveCodeBench, LeetCodeDataset, Codeforces, and the sets that are made from a repository.
-DATE_KEYS = ("contest_date", "estimated_date", "contest_start", "date")
+_CONTEST_KEYS = ("contest_date", "estimated_date", "contest_start")
+DATE_KEYS = (*_CONTEST_KEYS, "date")
 _MONTH_OR_DAY = re.compile(r"(?P<year>[0-9]{4})[-./](?P<month>[0-9]{1,2})(?:[-./](?P<day>[0-9]{1,2}))?")
 _MAX_TIMESTAMP_S = 1e11  # in the year 5138; a larger timestamp counts milliseconds, as pandas writes them
 
@@ -29,6 +30,7 @@ class Selection:
         since, until: the first and the last day of the contest dates.
         shuffle: the seed of a random order. It does not depend on the limit, so a higher limit extends the sample.
         needed: the only ids that will be used, if known. Reading a large file stops once all of them are found.
+        is_preview: whether the problems are only for a plan; see `ProblemSet.download`.
     """
 
     limit: int | None = None
@@ -36,6 +38,7 @@ class Selection:
     until: date | None = None
     shuffle: int | None = None
     needed: frozenset[str] | None = None
+    is_preview: bool = field(default=False, compare=False)
 
     def __post_init__(self) -> None:
         if self.limit is not None and self.limit < 1:
@@ -49,6 +52,9 @@ class Selection:
         has_dates = self.since is not None or self.until is not None
         can_stop_early = self.limit is not None or self.needed is not None
         return self.shuffle is not None or has_dates or not can_stop_early
+
+    def covers(self, day: date) -> bool:
+        return (self.since or date.min) <= day <= (self.until or date.max)
 
     @classmethod
     def of(cls, limit: int | None, since: str | None, until: str | None, shuffle: int | None) -> Selection:
@@ -102,13 +108,18 @@ class Selector:
         return displaced != key
 
     def _is_within_dates(self, record: Record | None) -> bool:
-        since = self._selection.since
-        until = self._selection.until
-        if since is None and until is None:
+        if self._selection.since is None and self._selection.until is None:
             return True
         day = self._date(record)
         self._dates.add(day)  # for the message if no record is chosen
-        return (since or date.min) <= day <= (until or date.max)
+        return self._selection.covers(day)
+
+    def contest_day(self, record: Record) -> date | None:
+        """The day of a record's contest, if it has a valid one."""
+        if not record.data.keys().isdisjoint(_CONTEST_KEYS):
+            with suppress(self._source.error):
+                return self._date(record)
+        return None
 
     def is_complete(self, seen: Set[str]) -> bool:
         """Whether reading can stop, given the ids that were `seen` so far."""

@@ -10,7 +10,7 @@ from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
 from halo_forge.report.caveat_text import lines_of
 from halo_forge.report.console import TextConsole
-from halo_forge.report.numbers import format_interval, format_percent
+from halo_forge.report.numbers import format_interval, format_percent, format_period
 from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.progress import Display, progress_line
 from halo_forge.results.caveats import caveats_of
@@ -64,7 +64,7 @@ def result_table(result: Result) -> str:
     if (problems := result.setting("problems", "name")) is not None:
         title += f" on {escape(str(problems))}"
     if result.total is not None:
-        title += f": {pluralise(result.total, 'problem')}"
+        title += f": {pluralise(result.total, 'problem')}{escape(format_period(result.setting('problems', 'dates')))}"
     if result.samples.total:  # another tool's file may not count them
         title += f", {pluralise(result.samples.total, 'sample')}"
     hidden_rates = ("pass_rate", "compile_rate") if is_agent(result) else ("pass_rate",)

@@ -82,3 +82,11 @@ def format_p(p: float) -> str:
 def format_dollars(amount: float, digits: int = 4, cents_from: float = 100) -> str:
     """A cost such as ``$0.01234``, with `digits` significant digits. Amounts from `cents_from` up get two decimals."""
     return f"${format_significant(amount, digits)}" if 0 < amount < cents_from else f"${amount:,.2f}"
+
+
+def format_period(dates: object) -> str:
+    """`` from 2025-02-01 to 2025-04-06`` for the first and the last day of a set's contests; else ""."""
+    match dates:
+        case [str(first), str(last)]:
+            return f" from {first} to {last}"
+    return ""

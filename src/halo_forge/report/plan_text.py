@@ -14,7 +14,7 @@ from halo_forge._util.text import format_bytes
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.report.escaping import printable
-from halo_forge.report.numbers import format_dollars, format_significant
+from halo_forge.report.numbers import format_dollars, format_period, format_significant
 from halo_forge.types import JSONObject
 from halo_forge.types.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, Typical, total
 
@@ -36,7 +36,7 @@ def full_text(plan: DryRun) -> str:
 def brief_lines(plan: DryRun) -> list[str]:
     """The plan in a line each for the work, an agent's episodes, what they typically take, and the precision."""
     first, *others = plan.runs
-    size = f"{len(plan.runs)} runs" if others else pluralise(first.problems, "problem")
+    size = f"{len(plan.runs)} runs" if others else pluralise(first.problems, "problem") + format_period(first.dates)
     cost = "" if plan.cost is None else f"; {_cost_text(plan)}"
     lines = [f"plan: {size}, {_samples_text(plan)}; tokens: {_tokens_text(plan)}{cost}"]
     lines += dict.fromkeys(f"plan: {_language_text(run)}" for run in plan.runs if run.inferred_languages)
@@ -66,7 +66,7 @@ def _run_rows(run: RunPlan) -> Iterator[_Row]:
     single_run_plan = DryRun((run,), ())
     limits = [f"up to {run.tries} tries each"] if run.tries > 1 else []
     limits += [f"up to {pluralise(run.max_steps, 'step')} each"] if run.max_steps is not None else []
-    yield "problems", f"{run.problems:,}"
+    yield "problems", f"{run.problems:,}{format_period(run.dates)}"
     if run.inferred_languages:
         yield "language", _language_text(run)
     if run.samples_file is None:

@@ -19,6 +19,7 @@ from halo_forge.report.numbers import (
     format_dollars,
     format_interval,
     format_percent,
+    format_period,
     format_seconds,
     format_significant,
 )
@@ -132,7 +133,8 @@ def next_steps(
 def _headline(result: Result) -> Text:
     samples = result.samples.total + result.unscored
     noun = "episode" if is_agent(result) else "sample"
-    size = f"{pluralise(result.total or 0, 'problem')}, {pluralise(samples, noun)}"
+    period = format_period(result.setting("problems", "dates"))
+    size = f"{pluralise(result.total or 0, 'problem')}{period}, {pluralise(samples, noun)}"
     if (progress := result.unfinished) is not None:
         size += " so far" + (f", and {progress.waiting} not judged yet" if progress.waiting else "")
     problems = str(result.setting("problems", "name"))
@@ -140,9 +142,12 @@ def _headline(result: Result) -> Text:
 
 
 def _protocol(result: Result) -> Iterator[Text]:
-    """A line that names the harness protocol of the run, if any, and the settings that the user changed from it."""
+    """A line that names the harness protocol of the run, if any, and the settings that differ from it."""
     if (protocol := result.run.get("protocol")) is not None:
-        changed = ", ".join(f"{name} {value}" for name, value in protocol.get("changed", {}).items())
+        changed = ", ".join(
+            f"{value:,} more tokens for thinking" if name == "think_room" else f"{name} {value}"
+            for name, value in protocol.get("changed", {}).items()
+        )
         but = f", but with {changed}" if changed else ""
         yield Text(f"protocol {protocol['name']} ({protocol['harness']}){but}")
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from halo_forge._util.cache import free_bytes
 from halo_forge.models.preview import missing_download
 from halo_forge.runs.from_file import FileWork, FromFile
-from halo_forge.runs.inputs import ChosenProblems, choose_problems
+from halo_forge.runs.inputs import ChosenProblems, preview_problems
 from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.model_request import ModelRequest
@@ -33,7 +33,7 @@ from halo_forge.types.plan import Download, DryRun, RunPlan
 def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRun:
     """Check `spec` and return its plan. Raises `UserError` if the run could not start."""
     declare_named_output(spec)
-    chosen = choose_problems(spec)
+    chosen = preview_problems(spec, needs_real_ones=spec.samples_file is not None)
     if spec.samples_file is not None:
         return DryRun((_scoring_plan(spec, chosen, listener, cancel),), ())
     request = ModelRequest.of(spec, chosen, listener)
@@ -93,6 +93,7 @@ def _add_judging_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec
     """Add to `run` the downloads and builds on this machine, and a warning about problems that can't be judged."""
     works_here = spec.cluster is None or (run.episodes is not None and not run.episodes.on_nodes)
     downloads = judging.tasks.downloads(problems) if works_here else []
+    downloads += filter(None, [judging.problems.download])
     return with_downloads(with_unjudgeable_warning(run, problems), downloads)
 
 

@@ -123,6 +123,7 @@ class FromFile:
             disk_bytes=None,
             samples_file=self._path,
             inferred_languages=inferred_languages(self._problems.problems),
+            dates=self._problems.period,
         )
 
     @contextlib.contextmanager

@@ -33,6 +33,7 @@ from halo_forge.types import JSONObject, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
 
 MIN_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
+_MAX_PREVIEW_BYTES = 200_000_000
 _WARM_UP_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))
 
 
@@ -57,12 +58,29 @@ class ChosenProblems:
         return safe_name(subject, self.problems.name, *part)
 
 
-def choose_problems(spec: RunSpec) -> ChosenProblems:
+def preview_problems(spec: RunSpec, *, needs_real_ones: bool = False) -> ChosenProblems:
+    """The problems for a dry run, which fetches no gigabytes. Stored answers can't be checked against stand-ins."""
+    chosen = choose_problems(spec, is_preview=True)
+    if (download := chosen.problems.download) is None or not needs_real_ones:
+        return chosen
+    if (download.size_bytes or 0) > _MAX_PREVIEW_BYTES:
+        size = f"{download.what} ({format_bytes(download.size_bytes or 0)})"
+        raise UserError(f"this dry run needs {size}; fetch that with halo-forge data prepare, or leave --dry-run out")
+    return choose_problems(spec)
+
+
+def choose_problems(spec: RunSpec, *, is_preview: bool = False) -> ChosenProblems:
     """Load the problem set of `spec`, and apply its filters and its shard."""
     only = read_ids(spec.only)
     if isinstance(spec.prompts, str | Path):
         problems = load_problems(
-            str(spec.prompts), spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only
+            str(spec.prompts),
+            spec.limit,
+            since=spec.since,
+            until=spec.until,
+            shuffle=spec.shuffle,
+            only=only,
+            is_preview=is_preview,
         )
     else:
         selection = Selection.of(spec.limit, spec.since, spec.until, spec.shuffle)

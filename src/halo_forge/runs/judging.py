@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import platform
 import threading
 import time
@@ -29,7 +30,7 @@ from halo_forge.store.ownership import read_document
 from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import Tasks
-from halo_forge.types import JSONObject, Language, Problem, Sample, TestStyle, Turn, Verdict
+from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, Sample, TestStyle, Turn, Verdict
 from halo_forge.types.events import Listener, Note
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
@@ -49,23 +50,44 @@ if TYPE_CHECKING:
     from halo_forge.judge.cluster.episodes import NodeHosts
 
 _ABOUT_TESTS = "changed_cell"  # the kind of caveat that only concerns inputs and expected outputs
+_MAX_SCALED_S = 120.0  # EvalPlus gives an answer 60 s at most, and here the reference may run beside it
 _ON_CLUSTER = "on_cluster"  # in a run's stored ``sandbox``, which --rejudge resets: whether other machines have judged
+
+
+def _with_time_limit(problem: Problem, cpu_s: float) -> Problem:
+    return replace(problem, limits=replace(problem.limits, cpu_s=cpu_s))
 
 
 class ProtocolVerifier:
     """For ``--protocol``: extracts each program as another harness would, and has `verifier` judge it as it is."""
 
-    def __init__(self, verifier: Verifier, protocol: HarnessProtocol) -> None:
+    def __init__(self, verifier: Verifier, protocol: HarnessProtocol, limits: Limits | None = None) -> None:
         self.name = verifier.name
         self.languages = verifier.languages
         self.verifier = verifier
         self.protocol = protocol
+        is_own_limit = limits is None or limits.cpu_s == protocol.limits.cpu_s  # or else the user has chosen one
+        self._times_reference = protocol.times_reference if is_own_limit else None
+        self._reference_s: dict[str, float] = {}
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         return self.verifier.prepare(languages)
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        return self.verifier.verify(problem, self.protocol.judged(problem, sample))
+        program = self.protocol.judged(problem, sample)
+        verdict = self.verifier.verify(problem, program)
+        if verdict.outcome is not Outcome.TIME_LIMIT or self._times_reference is None or problem.solution is None:
+            return verdict
+
+        # Few references are slow, so one is timed only after an answer has run out of time.
+        if problem.id not in self._reference_s:
+            reference = Sample(problem.id, 0, problem.solution, problem.solution_form)
+            timed = self.verifier.verify(_with_time_limit(problem, _MAX_SCALED_S), reference)
+            self._reference_s[problem.id] = (timed.cpu_s or 0.0) if timed.passed else 0.0
+        scaled_s = min(_MAX_SCALED_S, math.ceil(self._times_reference * self._reference_s[problem.id]))
+        if scaled_s <= self.protocol.limits.cpu_s:
+            return verdict
+        return self.verifier.verify(_with_time_limit(problem, scaled_s), program)
 
     def digest(self, problem: Problem, sample: Sample) -> str | None:
         """A digest of the program that the protocol extracts from a sample; ``None`` if there is no program."""
@@ -103,7 +125,9 @@ class Judging:
     @property
     def answer_verifier(self) -> Verifier:
         """The verifier for raw model answers. With a protocol, it applies that protocol's extraction rules first."""
-        return self.verifier if self.protocol is None else ProtocolVerifier(self.verifier, self.protocol)
+        if self.protocol is None:
+            return self.verifier
+        return ProtocolVerifier(self.verifier, self.protocol, self.config.limits)
 
     def identity(self) -> JSONObject:
         """The part of a run's identity that decides verdicts."""

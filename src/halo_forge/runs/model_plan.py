@@ -48,7 +48,8 @@ class Planner:
 
         workload = self.workload(problems)
         plan = workload.plan(f"{request.name} on {problems.name}", request.output, engine, stored)
-        return with_typical_usage(replace(plan, episodes=self.episodes(plan.samples - plan.generated)), workload)
+        plan = replace(plan, episodes=self.episodes(plan.samples - plan.generated), dates=problems.period)
+        return with_typical_usage(plan, workload)
 
     def episodes(self, remaining: int) -> EpisodePlan | None:
         """How an agent plays the `remaining` episodes; ``None`` if there are none."""

@@ -18,7 +18,7 @@ from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, chec
 from halo_forge.models.token_limit import TokenLimit
 from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
-from halo_forge.results.token_limits import MAX_TOKENS_GIVEN
+from halo_forge.results.token_limits import MAX_TOKENS_GIVEN, limit_of
 from halo_forge.runs import identity, step_limit
 from halo_forge.runs.digests import prompt_digest
 from halo_forge.runs.inputs import ChosenProblems, load_few_shot
@@ -100,6 +100,10 @@ class ModelRequest:
     def has_plugin_engine(self) -> bool:
         return self.source is not _FUNCTION and self.source.engine not in ENGINES
 
+    @property
+    def has_protocols_limit(self) -> bool:
+        return self.spec.protocol is not None and self.spec.max_tokens is None and self.spec.think_budget is None
+
     def stored_run(self) -> JSONObject:
         """The identity of the run to resume; empty if there is none."""
         return {} if self.spec.fresh else started_run(self.files)
@@ -118,6 +122,8 @@ class ModelRequest:
         # A decision chooses the limit for both of its models, and finishes the cut answers of a run that it reuses.
         if not isinstance(spec, StageSpec) and (limit := stored_default_limit(spec, outputs)):
             sampling = sampling.with_limit(TokenLimit(limit, spec.think_budget))
+        if self.has_protocols_limit and (stored := limit_of(self.stored_run())) is not None and stored.is_default:
+            sampling = sampling.with_limit(stored)
         return replace(self, sampling=sampling)
 
     def settings(self) -> JSONObject:

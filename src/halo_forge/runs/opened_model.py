@@ -26,6 +26,7 @@ from halo_forge.runs.inputs import download_model
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.planning import engine_request
+from halo_forge.runs.protocol_room import with_room_to_think
 from halo_forge.store import RunStore
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Listener, Note
@@ -110,7 +111,8 @@ def open_model(
     """Open the model's engine, and free it when the context ends."""
     with contextlib.ExitStack() as closing:
         model = _open(request, closing, listener, cancel, dry_run)
-        resumed = model.request.with_stored_defaults()  # only now do we know a server's model, and so its stored run
+        resumed = with_room_to_think(model, listener, cancel, dry_run=dry_run)
+        resumed = resumed.with_stored_defaults()  # only now do we know a server's model, and so its stored run
         if resumed.sampling != model.request.sampling:
             closing.close()
             model = _open(resumed, closing, listener, cancel, dry_run)

@@ -45,7 +45,7 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
     if settings.prompt_revision != new.prompt_revision:
         yield kept_revision_note(settings.prompt_revision)
     kept, usual = settings.limit, new.limit
-    if kept != usual and "max_tokens" not in (settings.left_to_server or ()):
+    if kept != usual and not kept.is_default and "max_tokens" not in (settings.left_to_server or ()):
         yield Note(f"note: the stored run keeps --max-tokens {kept.max_tokens}; --fresh gives {usual}")
 
 

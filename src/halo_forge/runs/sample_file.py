@@ -22,7 +22,7 @@ from halo_forge.errors import SampleFileError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples import count_samples, fingerprint, read_samples
 from halo_forge.store.lines import decode_judged, intact_lines
-from halo_forge.types import Sample, SampleKey
+from halo_forge.types import Sample, SampleForm, SampleKey
 
 _READ_BLOCK_BYTES = 1 << 20
 
@@ -104,7 +104,8 @@ def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey |
 def _content_hash(sample: Sample) -> int:
     """Covers what a verdict or a number of the result depends on."""
     tokens = sample.n_tokens, sample.prompt_tokens, sample.think_tokens
-    return hash((sample.form, sample.text, sample.finish_reason, tokens))
+    form = SampleForm.SOLUTION if sample.form is SampleForm.PROGRAM else sample.form  # as earlier versions read it
+    return hash((form, sample.text, sample.finish_reason, tokens))
 
 
 def _state(path: str) -> _FileStat | str | None:

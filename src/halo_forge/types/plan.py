@@ -79,6 +79,7 @@ class RunPlan:
         episodes: how an agent's remaining episodes will run; ``None`` if there are none.
         samples_file: where the samples are read from, if no model generates them.
         inferred_languages: the languages of the problems whose file states none.
+        dates: the first and the last day of the problems' contests.
     """
 
     title: str
@@ -101,6 +102,7 @@ class RunPlan:
     samples_file: str | None = None
     episodes: EpisodePlan | None = None
     inferred_languages: tuple[str, ...] = ()
+    dates: tuple[str, str] | None = None
 
 
 @dataclass(frozen=True, slots=True)

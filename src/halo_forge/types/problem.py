@@ -360,6 +360,11 @@ class Problem:
         return () if self.project is None else (*self.project.editable, *self.project.reference)
 
     @property
+    def is_of_livecodebench(self) -> bool:
+        """Whether the problem was read in LiveCodeBench's format."""
+        return "question_content" in self.texts
+
+    @property
     def is_tree(self) -> bool:
         """Whether an answer changes files, instead of being a program of its own."""
         return self.work is not None

@@ -43,6 +43,7 @@ class HarnessProtocol:
         prompt_style: how every model is prompted; by default the model decides.
         temperature, top_p, max_tokens, samples: how the harness samples.
         limits: the harness's limits for a program.
+        times_reference: a program may also take this multiple of the reference's time.
         covers: a function that tells whether the protocol applies to a problem.
         covered: a description of the problems that it covers, for error messages.
         without_prefill: the protocol for a server that cannot continue an answer, if the harness has a different prompt
@@ -67,6 +68,7 @@ class HarnessProtocol:
     max_tokens: int
     samples: int = 1
     limits: Limits = field(default_factory=Limits)
+    times_reference: float | None = None
     covers: Callable[[Problem], bool] = continues_code
     covered: str = "Python functions to complete, such as humaneval"
     without_prefill: HarnessProtocol | None = None
@@ -88,6 +90,8 @@ class HarnessProtocol:
 
     def judged(self, problem: Problem, sample: Sample) -> Sample:
         """The sample with its text replaced by the program that the harness would extract and run."""
+        if sample.form is SampleForm.PROGRAM:
+            return sample
         return replace(sample, text=self.program(problem, sample), form=SampleForm.PROGRAM)
 
     def identity(self) -> JSONObject:
@@ -101,6 +105,8 @@ class HarnessProtocol:
             run: the settings as in a result's section ``run``. A run on a samples file has no sampling settings.
         """
         sampling: Mapping[str, object] = run.get("sampling") or {}
+        if sampling.get("stop") == []:  # it was read from a file
+            sampling = {**sampling, "stop": ()}
         defaults: dict[str, object] = {
             "temperature": self.temperature,
             "top_p": self.top_p,

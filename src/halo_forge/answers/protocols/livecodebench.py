@@ -56,6 +56,6 @@ PROTOCOL = HarnessProtocol(
     task=_task,
     chat_stop=("###",),
     stops_hosted_models=False,  # only the harness's runner for local weights passes the stop sequence on
-    covers=lambda problem: "question_content" in problem.texts,
+    covers=lambda problem: problem.is_of_livecodebench,
     covered="LiveCodeBench's own files",
 )

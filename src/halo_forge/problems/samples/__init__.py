@@ -65,6 +65,7 @@ def _read_numbered_samples(
         problem.id for problem in problem_set.problems if not problem.prompt_is_code and is_prose(problem.prompt)
     }
     prefixes = {problem.id: problem.prompt.strip() for problem in problem_set.problems if problem.suffix is not None}
+    of_harness = {problem.id for problem in problem_set.problems if problem.is_of_livecodebench}
     ids, indices = ProblemIds(problem_set), SampleIndices()
     total_count = selected_count = 0
     if os.path.isdir(path):
@@ -82,6 +83,8 @@ def _read_numbered_samples(
             prefix, text = prefixes.get(problem_id), answer.fields["text"]
             if prefix and answer.fields["form"] is SampleForm.SOLUTION and text.lstrip().startswith(prefix):
                 answer.fields["form"] = SampleForm.PROGRAM  # the text already includes the prefix
+            if answer.is_extracted and problem_id in of_harness:
+                answer.fields["form"] = SampleForm.PROGRAM
             if key not in without:
                 yield answer, key
     if total_count == 0:

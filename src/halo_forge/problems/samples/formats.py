@@ -36,10 +36,11 @@ class ListFormat(NamedTuple):
     id_key: str
     noun: str
     form: SampleForm
+    is_extracted: bool = False
 
 
 LIST_FORMATS = {  # keyed by the record key that holds the list
-    "code_list": ListFormat("LiveCodeBench", "question_id", "id", SampleForm.SOLUTION),
+    "code_list": ListFormat("LiveCodeBench", "question_id", "id", SampleForm.SOLUTION, is_extracted=True),
     "completions": ListFormat("MultiPL-E", "name", "name", SampleForm.COMPLETION),
 }
 ID_KEYS = ("task_id", "problem_id", "id", "question_id")
@@ -58,6 +59,7 @@ _STORED_TYPES: dict[str, Any] = {
 }
 # A record with one of these keys is probably a problem, not a sample.
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
+_FENCE = re.compile(r"^```", re.MULTILINE)
 # As a spreadsheet may write it: 1024, 1,024, 1 024 or 1024.0
 _WHOLE_NUMBER = re.compile(r"([0-9]{1,20}|[1-9][0-9]{0,2}(?:[.,\s][0-9]{3}){1,5})(?:[.,]0{1,2})?")
 COLUMNS = frozenset({*ID_KEYS, *TEXT_KEYS, *_OPTIONAL_KEYS, "form", "index", "instance_id", PATCH_KEY})
@@ -77,6 +79,7 @@ class GivenSample:
         record: the JSON object that a results file repeats.
         source, item: the file, and the position in it if there is one, for error messages.
         index: the sample's number, if the file gives one.
+        is_extracted: whether the text is the program that a harness has taken out of an answer.
     """
 
     problem: str
@@ -85,6 +88,7 @@ class GivenSample:
     source: Source
     item: Item | None = None
     index: int | None = None
+    is_extracted: bool = False
 
     def error(self, message: str) -> UserError:
         return self.source.invalid(message, self.item)
@@ -187,7 +191,7 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
 
 
 def _list_samples(key: str, record: Record, source: Source) -> Iterator[GivenSample]:
-    _, id_key, noun, form = LIST_FORMATS[key]
+    _, id_key, noun, form, is_extracted = LIST_FORMATS[key]
     if id_key not in record.data:
         raise source.invalid(f"{key!r} without {id_key!r}; add the {noun} of the problem that it answers", record)
     problem, texts = _problem_id(id_key, record, source), record.data[key]
@@ -197,7 +201,9 @@ def _list_samples(key: str, record: Record, source: Source) -> Iterator[GivenSam
         if not isinstance(text, str):
             raise source.invalid(f"{key!r} must hold strings, not {json_type(text)}", record)
     for text in texts:
-        yield text_answer(problem, text, form, source, record)
+        sample = text_answer(problem, text, form, source, record)
+        sample.is_extracted = is_extracted and not _FENCE.search(text)
+        yield sample
 
 
 def _plain_sample(record: Record, source: Source) -> GivenSample:

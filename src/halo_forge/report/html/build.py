@@ -36,7 +36,7 @@ from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
 from halo_forge.report.html.episodes import endings_section, failure_section
 from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, transposed
-from halo_forge.report.numbers import NO_ESTIMATE, format_interval, format_percent, format_points
+from halo_forge.report.numbers import NO_ESTIMATE, format_interval, format_percent, format_period, format_points
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.schema import Result
@@ -111,6 +111,8 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     problems = rows[0].result.setting("problems", "name")
     title = " and ".join(names[:2]) + (" …" if len(rows) > 2 else "")
     subject = f"{title} on {problems}" if isinstance(problems, str) else title
+    if period := format_period(rows[0].result.setting("problems", "dates")):
+        subject += f", {pluralise(rows[0].result.total or 0, 'problem')}{period}"
     has_verdict = has_several_results and comparison.gate is None  # a gate's sentences replace the verdict
     has_evidence = has_verdict and len(rows) == 2 and not comparison.unfinished
     missing_data = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]

@@ -100,7 +100,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
         first = specs[titles[0]]
         with contextlib.ExitStack() as stack:
             with within(titles[0]):
-                chosen = choose_problems(first)
+                chosen = choose_problems(first, is_preview=request.dry_run)
                 context = open_judging(chosen.problems, first, ignore, cancel, dry_run=request.dry_run)
                 judging = stack.enter_context(context)
             for title in titles:

@@ -52,7 +52,7 @@ from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
-from halo_forge.runs.inputs import choose_problems, download_model, id_file
+from halo_forge.runs.inputs import choose_problems, download_model, id_file, preview_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.precision import half_width, least_precise, smallest_difference
@@ -209,7 +209,9 @@ def _prepare(
     spec = next((entry for entry in entries if isinstance(entry, RunSpec)), None)
     if spec is None:
         raise UserError("both models are results, so nothing is left to sample; compare them with benchmark compare")
-    problem_set = adapt_to_verifier(choose_problems(spec).problems, spec.verifier, ignore)
+    has_result = any(isinstance(entry, Result) for entry in entries)
+    chosen = preview_problems(spec, needs_real_ones=has_result) if dry_run else choose_problems(spec)
+    problem_set = adapt_to_verifier(chosen.problems, spec.verifier, ignore)
     names = _model_names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
     folder = _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed

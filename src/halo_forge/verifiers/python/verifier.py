@@ -42,6 +42,7 @@ from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, shorten
 from halo_forge.verifiers.forgery import describe_python_forgery
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.python.batches import PARSED, run_in_batches
+from halo_forge.verifiers.python.in_function import in_function
 from halo_forge.verifiers.python.processes import runs_in_process
 from halo_forge.verifiers.python.reports import SuiteRun, read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python.shipped import pytest_packages
@@ -98,7 +99,7 @@ class PythonVerifier:
         if isinstance(code, Refusal):
             return builder.build(code.outcome, compiled=False, detail=code.detail)
         if problem.test_style not in _SUITE_STYLES:
-            return self._judge_program(problem, problem.program_of(code, sample.form), builder)
+            return self._judge_whole_program(problem, problem.program_of(code, sample.form), builder)
         if sample.form is not SampleForm.PROGRAM:
             code = without_examples(problem, code)
         if not runs_in_process(problem):
@@ -106,6 +107,14 @@ class PythonVerifier:
         if problem.in_process or not problem.for_training:
             return self._judge_tests(replace(problem, in_process=True), code, builder).verdict
         return judge_in_two_passes(problem, code, partial(self._judge_tests, code=code, builder=builder))
+
+    def _judge_whole_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
+        verdict = self._judge_program(problem, source, builder)
+        may_pass_there = verdict.outcome is Outcome.TIME_LIMIT and problem.is_of_livecodebench
+        if not may_pass_there or (faster := in_function(source)) is None:
+            return verdict
+        again = self._judge_program(problem, faster, builder)
+        return again if again.passed else verdict
 
     def _judge_tests(self, problem: Problem, code: str, builder: VerdictBuilder) -> SuiteRun:
         judge = self._judge_test_by_test if problem.limit_per_test else self._judge_suite
