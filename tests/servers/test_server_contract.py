@@ -19,6 +19,7 @@ from halo_forge.results.token_limits import can_finish
 from halo_forge.solvers.prompts import chat_messages
 from support.installed_servers import SERVERS, Installed
 from support.patience import LONG_S
+from support.real_servers import AUTHORIZED, KEY
 from support.running import read_lines, run, write_lines
 from support.served_models import Weights, write_models
 
@@ -59,6 +60,7 @@ def serve(
 @pytest.fixture(autouse=True)
 def question(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("OPENAI_API_KEY", KEY)
     write_lines("p.jsonl", [QUESTION])
 
 
@@ -76,7 +78,7 @@ def greedy_text(server: Installed, tokens: int) -> str:
     """The answer to a request that halo-forge has no part in."""
     messages = chat_messages(load_problems("p.jsonl").problems[0], SamplingSettings())
     body = {"model": server.asked_as, "messages": messages, "temperature": 0, "max_tokens": tokens}
-    reply = httpx.post(f"{server.url}/chat/completions", json=body, timeout=LONG_S, trust_env=False)
+    reply = httpx.post(f"{server.url}/chat/completions", json=body, headers=AUTHORIZED, timeout=LONG_S, trust_env=False)
     return str(reply.raise_for_status().json()["choices"][0]["message"]["content"])
 
 

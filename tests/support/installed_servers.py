@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from support.real_servers import environment, free_port, started
+from support.real_servers import KEY, environment, free_port, started
 from support.served_models import Weights
 
 CONTEXT = "512"
@@ -86,7 +86,7 @@ def _litellm(server: Installed) -> None:
     routes = [{"model_name": "smol", "litellm_params": route}]
     config.write_text(json.dumps({"model_list": routes, "litellm_settings": settings}))
     local = {f"LITELLM_LOCAL_{name}": "True" for name in _LITELLM_LISTS}
-    server.run("litellm", "--config", config, "--telemetry", "False", **local)
+    server.run("litellm", "--config", config, "--telemetry", "False", LITELLM_MASTER_KEY=KEY, **local)
 
 
 def _transformers(server: Installed) -> None:

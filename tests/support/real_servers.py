@@ -9,6 +9,7 @@ import contextlib
 import json
 import os
 import re
+import secrets
 import shutil
 import socket
 import subprocess
@@ -27,6 +28,8 @@ from support.small_gguf import talkative_gguf
 
 THOUGHT = "Count first."
 CONTEXT = 2048
+KEY = f"sk-{secrets.token_hex(32)}"  # for a server that does not start without one
+AUTHORIZED = {"Authorization": f"Bearer {KEY}"}
 _START = "\n<function=bash>\n<parameter=command>\nseq 9\n"
 MODELS = {
     "good": (THOUGHT, "\n</think>\n\n", "<tool_call>", f"{_START}</parameter>\n</function>\n", "</tool_call>"),
@@ -147,9 +150,10 @@ def started(command: Sequence[str], env: Mapping[str, str], port: int, folder: P
 
 def _answers(server: RealServer) -> bool:
     try:
-        return httpx.get(f"{server.root}/v1/models", trust_env=False, timeout=60).is_success
+        reply = httpx.get(f"{server.root}/v1/models", headers=AUTHORIZED, trust_env=False, timeout=60)
     except httpx.TransportError:
         return False
+    return reply.is_success
 
 
 def environment(more: Mapping[str, str], folder: Path) -> dict[str, str]:

@@ -91,7 +91,8 @@ def to_problem(record: Record, source: Source) -> Problem:
     fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     language = _language(fields)
     if language is Language.PYTHON and not defines_check(fields.test):
-        raise source.invalid("'test' does not define check(candidate); correct the suite", record)
+        advice = "correct the suite, or add the key 'language' if it is not Python"
+        raise source.invalid(f"'test' does not define check(candidate); {advice}", record)
     is_code = not is_prose(fields.prompt)  # other tools use these keys for natural-language requests too
     problem = Problem(
         id=fields.task_id,

@@ -14,6 +14,7 @@ import shutil
 import signal
 import threading
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
@@ -100,7 +101,8 @@ class CompiledVerifier:
     _test_errors: dict[str, str] = field(default_factory=dict)  # cache of `_error_in_tests`, by problem hash
     _details_without_answer: dict[str, str] = field(default_factory=dict)  # by problem hash
     _frameworks: dict[tuple[Language, str], Toolchain | str] = field(default_factory=dict)  # or why it does not work
-    _frameworks_lock: threading.Lock = field(default_factory=threading.Lock)
+    _of_standards: dict[str, CompiledVerifier | None] = field(default_factory=dict)  # by the standard's flag
+    _set_up_lock: threading.Lock = field(default_factory=threading.Lock)
 
     @property
     def languages(self) -> frozenset[Language]:
@@ -137,7 +139,7 @@ class CompiledVerifier:
         reasons = []
         for framework in frameworks_of(problem):
             key = (problem.language, framework.name)
-            with self._frameworks_lock:
+            with self._set_up_lock:
                 if key not in self._frameworks:
                     self._frameworks[key] = self._try_framework(self.toolchains[problem.language], framework)
             if isinstance(found := self._frameworks[key], Toolchain):
@@ -164,6 +166,31 @@ class CompiledVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Compile one sample, run it on the problem's tests, and return the verdict."""
+        verdict = self._verify(problem, sample)
+        if verdict.outcome is not Outcome.COMPILE_ERROR or self.context.compile_flags is not None:
+            return verdict
+
+        # The default standard comes first, because published scores have it, and a newer one breaks some programs.
+        spec = self.specs[problem.language]
+        flag = spec.newer_standard and spec.newer_standard(problem.prompt, verdict.detail)
+        newer = self._with_standard(spec, flag) if flag else None
+        return verdict if newer is None else newer.verify(problem, sample)
+
+    def _with_standard(self, spec: CompiledLanguage, flag: str) -> CompiledVerifier | None:
+        """A verifier with `flag` in place of the default standard; ``None`` if the compiler does not know it."""
+        with self._set_up_lock:
+            if flag not in self._of_standards:
+                option = flag.partition("=")[0]
+                flags = tuple(flag if given.startswith(f"{option}=") else given for given in spec.flags)
+                newer_spec = replace(spec, flags=flags, newer_standard=None)
+                verifier = CompiledVerifier(self.name, {spec.language: newer_spec}, self.context)
+                self._of_standards[flag] = None
+                with suppress(ToolchainError):
+                    verifier.prepare(verifier.languages)
+                    self._of_standards[flag] = verifier
+            return self._of_standards[flag]
+
+    def _verify(self, problem: Problem, sample: Sample) -> Verdict:
         builder = VerdictBuilder(sample)
         code = extract_program(problem, sample)
         if isinstance(code, Refusal):

@@ -84,6 +84,7 @@ class CompiledLanguage:
         tests: how an answer and tests become one program.
         flags: the default flags; --compile-flags replaces all of them.
         with_flags: returns the toolchain for the user's flags, if they change more than `flags`.
+        newer_standard: given a prompt and the compiler's errors, the flag of a newer standard that either asks for.
         libraries: the flags for the linker, which ignores a library that precedes the source.
         compile_directories, run_directories: the host's directories that the flags name.
         has_shadow_memory: see `ResourceLimits`.
@@ -124,6 +125,7 @@ class CompiledLanguage:
     non_heap_mb: int = 0
     read_only: tuple[str, ...] = ()
     preferred: CompiledLanguage | None = None
+    newer_standard: Callable[[str, str], str | None] | None = None
 
     @property
     def compiler(self) -> str:

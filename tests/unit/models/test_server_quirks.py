@@ -6,9 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from halo_forge.models.token_healing import PROBE_TOKENS
 from halo_forge.results.answer_faults import AnswerFault, fault_of
-from halo_forge.types import Outcome, Sample, Verdict
-from support.asking import PROBLEM, ask
+from halo_forge.types import Outcome, PromptStyle, Sample, Verdict
+from support.asking import CODE, PROBLEM, ask
 from support.serving import Act, Body, answer, delta, serving, stream
 
 
@@ -36,6 +37,16 @@ def test_litellm_is_told_not_to_copy_an_answer() -> None:
     with serving(lambda _, body: Act(answer(body), headers={"X-LiteLLM-Call-Id": "1"})) as server:
         ask(server, count=2, concurrency=1)
     assert server.asked[1].body["cache"] == {"no-cache": True}
+
+
+def test_a_server_that_counts_no_streamed_tokens_still_shows_its_tokenizer() -> None:
+    def counts_only_whole_replies(number: int, body: Body) -> Act:
+        reply = {"choices": [{"text": "\n    pass", "finish_reason": "stop"}]}
+        return stream(reply) if body.get("stream") else Act(reply | {"usage": {"prompt_tokens": PROBE_TOKENS[0]}})
+
+    with serving(counts_only_whole_replies) as server:
+        ask(server, [CODE], prompt_style=PromptStyle.COMPLETION)
+    assert server.asked[-1].body["prompt"] == CODE.prompt.rstrip()
 
 
 def test_vllm_gets_the_budget_for_thinking() -> None:

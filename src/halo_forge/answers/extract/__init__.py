@@ -31,7 +31,7 @@ from dataclasses import dataclass, replace
 from halo_forge._util.text import indent_of
 from halo_forge.answers.extract.blocks import dedent, labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
 from halo_forge.answers.extract.choice import ExpectedProgram, Fit, choose, gives_input
-from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
+from halo_forge.answers.extract.completions import reclassify_completion, trim_completion, without_broken_rest
 from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
@@ -139,7 +139,7 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
     code: str | None = _last_extraction.code
     if code is None:
         return Refusal(Outcome.NO_CODE, THINKING_CUT if is_only_reasoning(sample.text) else "no code in the answer")
-    return code
+    return without_broken_rest(problem, code)
 
 
 def program_digest(problem: Problem, sample: Sample) -> str | None:

@@ -14,6 +14,7 @@ from collections import defaultdict
 from dataclasses import replace
 from itertools import islice
 
+from halo_forge._util import python_syntax
 from halo_forge.answers.extract.code import INCLUDE, Code
 from halo_forge.answers.extract.function_end import FunctionEnd
 from halo_forge.answers.extract.literals import open_literal, without_literals
@@ -50,6 +51,21 @@ def trim_completion(problem: Problem, completion: str) -> str:
     code = completion[: _closing_fence(problem, completion)]
     end = _function_end(problem, code)
     return code if end is None else code[:end] + _needed_statements(problem, code[:end], code[end:])
+
+
+def without_broken_rest(problem: Problem, code: str) -> str:
+    """A whole Python answer. If it is the prompt and a completion whose end does not parse, that one is trimmed."""
+    prompt = problem.prompt.lstrip("\n")
+    if problem.language is not Language.PYTHON or not problem.prompt_starts_program or not code.startswith(prompt):
+        return code
+    trimmed = prompt + trim_completion(problem, code.removeprefix(prompt))
+    if trimmed == code:
+        return code
+    try:
+        python_syntax.parse(code)
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        return trimmed
+    return code
 
 
 def has_ended(problem: Problem, completion: str) -> bool:

@@ -15,9 +15,12 @@ _TRIES_PER_INPUT = 30
 _CHARACTERS = {"a": string.ascii_lowercase, "A": string.ascii_uppercase, "0": string.digits}
 
 
-def varied_inputs(given: Sequence[Arguments], count: int, seed: str) -> list[Arguments]:
-    """Up to `count` new inputs. All `given` ones have the same number of arguments, and at least one."""
-    shapes = [Shape(column) for column in zip(*given, strict=True)]
+def varied_inputs(given: Sequence[Arguments], count: int, seed: str, *, keeps_formats: bool = False) -> list[Arguments]:
+    """Up to `count` new inputs. All `given` ones have the same number of arguments, and at least one.
+
+    With `keeps_formats`, texts such as dates are only exchanged, because nothing would show that a new one is invalid.
+    """
+    shapes = [Shape(column, keeps_formats=keeps_formats) for column in zip(*given, strict=True)]
     shared = sorted(set.intersection(*map(relations, given)))
     draw, inputs = random.Random(seed.encode(errors="replace")), list(given)
 
@@ -58,6 +61,8 @@ def _varied(value: Any, shape: Shape, draw: random.Random) -> Any:
     if isinstance(value, bytes):
         return _similar_character(value.decode("latin-1"), draw).encode("latin-1")
     if isinstance(value, str):
+        if shape.has_fixed_texts:
+            return other
         return _varied_text(value, other if isinstance(other, str) else value, draw)
     if not isinstance(value, list | tuple | set | dict):
         return other

@@ -27,11 +27,13 @@ NOT_JUDGED = "it could not be judged"
 CALLS: Mapping[Language, Callable[[Problem], Calls]] = {Language.PYTHON: PythonCalls, Language.CPP: CppCalls}
 INPUTS_PER_TEST = 3  # some fail, and many have the same result
 _SEVERAL = 2  # distinct answers that overrule the reference
+_ERROR = object()
+_FAILED_LINES = {Language.PYTHON: "!", Language.CPP: ""}  # what a probe prints for a call that fails
 _PROBE_LIMITS = LimitOverrides(cpu_s=10)
 
 
 class Disagreement(BaseModel):
-    """An input on which answers that pass the given tests return another value than the reference."""
+    """An input on which answers that pass the given tests fail, or return another value than the reference."""
 
     call: str
     reference: str
@@ -67,7 +69,9 @@ class Strengthener:
             _check_suitable(problem)
             reference = whole_program(problem)
             calls = CALLS[problem.language](replace(problem, solution=reference, solution_form=SampleForm.PROGRAM))
-            inputs = varied_inputs(calls.inputs, INPUTS_PER_TEST * self.tests, f"{self.seed} {problem.id}")
+            inputs = varied_inputs(
+                calls.inputs, INPUTS_PER_TEST * self.tests, f"{self.seed} {problem.id}", keeps_formats=not answers
+            )
             expected = self.results(problem, calls, reference, inputs)
             cases = most_varied([(inputs[number], value) for number, value in expected.items()], self.tests)
             if all(value is None for _, value in cases):  # such as a function that changes its argument
@@ -84,6 +88,11 @@ class Strengthener:
 
     def results(self, problem: Problem, calls: Calls, program: str, inputs: Sequence[Arguments]) -> dict[int, Any]:
         """What `program` returns, by the number of each input that has a result which a test can expect."""
+        outcomes = self._outcomes(problem, calls, program, inputs)
+        return {number: value for number, value in outcomes.items() if value is not _ERROR}
+
+    def _outcomes(self, problem: Problem, calls: Calls, program: str, inputs: Sequence[Arguments]) -> dict[int, Any]:
+        """Like `results`, with `_ERROR` for each input on which the program fails."""
         # The expected output never matches, so the verdict has the real one, as far as it fits.
         probe = Problem(problem.id, "", problem.language, cases=(Case("", "?"),), limits=_PROBE_LIMITS)
         verdict = _judged(self.prober, probe, calls.probe(program, inputs), SampleForm.PROGRAM)
@@ -91,6 +100,8 @@ class Strengthener:
         values = {}
         *whole_lines, _ = (verdict.stdout or "").removesuffix(CUT).split("\n")
         for number, line in enumerate(whole_lines[: len(inputs)]):
+            if line == _FAILED_LINES[problem.language]:
+                values[number] = _ERROR
             with suppress(ValueError, SyntaxError, TypeError):
                 if is_exact(value := python_syntax.literal_eval(line)) or isinstance(value, float):
                     values[number] = value
@@ -103,17 +114,19 @@ class Strengthener:
             error = allowed_error(a, calls.tolerance)
             return bool(abs(a - b) <= error if error is not None and isinstance(b, int | float) else a == b)
 
-        results = [self.results(problem, calls, answer, [arguments for arguments, _ in cases]) for answer in answers]
+        results = [self._outcomes(problem, calls, answer, [arguments for arguments, _ in cases]) for answer in answers]
         disagreements = []
         for number, (arguments, expected) in enumerate(cases):
             others = [values[number] for values in results if not is_same(expected, values.get(number, expected))]
             if votes := [sum(is_same(one, other) for other in others) for one in others]:
+                common = others[votes.index(max(votes))]
+                all_fail = common is _ERROR and max(votes) == len(answers)  # so the input is probably invalid
                 disagreement = Disagreement(
                     call=calls.call(arguments),
                     reference=literal(expected),
-                    answer=literal(others[votes.index(max(votes))]),
+                    answer="an error" if common is _ERROR else literal(common),
                     answers=max(votes),
-                    is_left_out=max(votes) >= _SEVERAL,
+                    is_left_out=max(votes) >= _SEVERAL or all_fail,
                 )
                 disagreements.append(disagreement)
         return disagreements

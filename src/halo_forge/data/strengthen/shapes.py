@@ -8,7 +8,8 @@ from __future__ import annotations
 import operator
 import re
 from collections.abc import Callable, Iterator, Sequence
-from itertools import accumulate, pairwise, permutations
+from functools import partial
+from itertools import accumulate, groupby, pairwise, permutations
 from typing import Any
 
 Arguments = tuple[Any, ...]  # Python's literals; `bytes` stands for a character of C++
@@ -79,6 +80,16 @@ def _punctuation(text: str) -> str:
     return re.sub(r"[^\W_]+(?: [^\W_]+)*", "a", text)
 
 
+def _share_format(texts: Sequence[str]) -> bool:
+    """Whether all texts have the same fields, as times, dates, addresses, colours or squares such as ``e4`` do."""
+    texts = list(filter(None, texts))
+    forms = set(map(_punctuation, texts))
+    if len(forms) == 1 and re.search(r"[^a ]a", forms.pop()):
+        return True
+    runs = {"".join(kind for kind, _ in groupby(map(character_class, text))) for text in texts}
+    return len(runs) == 1 and "0" in (only := runs.pop()) and len(only) > 1
+
+
 def _vocabulary(values: Sequence[Any], most: int) -> set[Any] | None:
     """The distinct `values`, if they recur so often that there seem to be no others."""
     distinct = set(values)
@@ -88,7 +99,7 @@ def _vocabulary(values: Sequence[Any], most: int) -> set[Any] | None:
 class Shape:
     """What the `values` at one place of the inputs share, such as the first argument, or the items of all its lists."""
 
-    def __init__(self, values: Sequence[Any], *, is_item: bool = False) -> None:
+    def __init__(self, values: Sequence[Any], *, is_item: bool = False, keeps_formats: bool = False) -> None:
         self.values = values
         lists = [value for value in values if isinstance(value, list | tuple | set | dict)]
         rows = [items_of(value) for value in lists]
@@ -96,12 +107,17 @@ class Shape:
 
         has_mixed_fields = len(kinds) == 1 and len(set(*kinds)) > 1
         is_record = has_mixed_fields or (len(lengths) == 1 and (is_item or max(lengths) < _MAX_RECORD))
-        self._fields = [Shape(column, is_item=True) for column in zip(*rows, strict=True)] if is_record else None
-        self._items = Shape([item for row in rows for item in row], is_item=True) if rows and not is_record else None
+        of_items = partial(Shape, is_item=True, keeps_formats=keeps_formats)
+        self._fields = [of_items(column) for column in zip(*rows, strict=True)] if is_record else None
+        self._items = of_items([item for row in rows for item in row]) if rows and not is_record else None
 
         self._types = set(map(type, values))
         self._of_numbers = list(_number_conditions([value for value in values if type(value) in (int, float)]))
-        self._of_texts = list(_text_conditions([value for value in values if isinstance(value, str)]))
+        texts = [value for value in values if isinstance(value, str)]
+        self.has_fixed_texts = keeps_formats and _share_format(texts)
+        self._of_texts: list[Condition] = (
+            [texts.__contains__] if self.has_fixed_texts else list(_text_conditions(texts))
+        )
         self._of_lists = [*_shared(_OF_LISTS, rows), _bounded(len, rows)]
 
     def item(self, index: int) -> Shape:

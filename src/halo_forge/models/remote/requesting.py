@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import PurePath
@@ -163,10 +164,17 @@ class Requester:
             counts = []
             for text in token_healing.PROBE_TEXTS:
                 probe = Request(replace(request.prompt, text=text, ends_before_code=False), request.first_index)
-                (choice,) = await self._send(probe, fmt, fmt.min_token_limit, test)
-                counts.append(choice.usage.prompt)
+                counts.append(await self._count_tokens(probe, fmt, test))
             # A count outside `PROBE_TOKENS` is a dummy value, or includes a chat template.
             self._joins_indentation = counts[0] == counts[1] and counts[0] in token_healing.PROBE_TOKENS
+
+    async def _count_tokens(self, request: Request, fmt: RequestFormat, test: RefusalTest) -> int | None:
+        """The tokens of a prompt. Some servers count them only in a reply that is not streamed."""
+        (choice,) = await self._send(request, fmt, fmt.min_token_limit, test)
+        if choice.usage.prompt is None and "stream" not in fmt.dropped:
+            with suppress(RequestRejected):
+                return await self._count_tokens(request, replace(fmt, dropped=fmt.dropped | {"stream"}), test)
+        return choice.usage.prompt
 
     async def _send_until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
         """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none.
@@ -339,14 +347,13 @@ class Requester:
 
         async def count() -> int | None:
             try:
-                (choice,) = await self._send(replace(request, count=1), fmt, fmt.min_token_limit, test)
+                return await self._count_tokens(replace(request, count=1), fmt, test)
             except RequestRejected as rejected:
                 if rejected.is_too_long:
                     raise _PromptTooLong(rejected.prompt_tokens) from rejected
                 if rejected.is_shared_context_full:
                     raise
                 return None  # some models take no limit that low
-            return choice.usage.prompt
 
         return RequestLimit(self.limits, self._client, request.prompt, self.settings, fmt, control, count)
 

@@ -26,12 +26,14 @@ from pathlib import PurePosixPath
 
 from halo_forge._util.text import end_of_brackets
 from halo_forge.answers.extract.completions import as_function_body
+from halo_forge.answers.extract.literals import without_literals
 from halo_forge.types import Problem, Sample, SampleForm
 from halo_forge.verifiers.joining.braces import C_FAMILY, Lexer
 from halo_forge.verifiers.joining.declarations import declarations, dependencies, identifiers, is_main
 
 REPORT = "report.xml"  # also for other formats, because GoogleTest insists on the extension
 _IMPORT = re.compile(r"\s*(?:#\s*include|import|package|use|using)\b")
+_UP_TO_BRACE = re.compile(r"\s*+(?:(?:throws |const|noexcept|->|:)[^(){};\n]*+\s*+)?\{")  # what may follow a signature
 _TYPE_OR_VALUE = re.compile(r"(?:\b(?:struct|class|union|enum)\b[^(;}]*+|=[^;}]*+)\Z")  # "class A", "$f = function ()"
 
 
@@ -81,7 +83,18 @@ class ProgramParts:
         """
         is_completion = sample.form is SampleForm.COMPLETION
         prompt = problem.given_code(sample.form) or ""
-        if prompt and sample.form is SampleForm.SOLUTION and (body := as_function_body(problem, code)) is not None:
+        if prompt and _ends_with_signature(problem):  # the rules below expect the prompt to open its function
+            brace = _UP_TO_BRACE.match(code)
+            if brace is not None or not is_completion:
+                prompt += brace[0] if brace else "\n{"
+                code, is_completion = (code[brace.end() :], True) if brace else (code, False)
+                problem = replace(problem, prompt=prompt)
+        if (
+            prompt
+            and not is_completion
+            and sample.form is SampleForm.SOLUTION
+            and (body := as_function_body(problem, code)) is not None
+        ):
             code, is_completion = body, True
         elif not is_completion and problem.entry_point is not None:
             name = re.compile(rf"\b{re.escape(problem.entry_point)}\b")
@@ -208,6 +221,12 @@ class JoinedTests:
     stub: str | None = None
     empty: str = ""
     writes_report: bool = False
+
+
+def _ends_with_signature(problem: Problem) -> bool:
+    """Whether the prompt ends with the header of the tested function, without its opening brace."""
+    header = rf"(?<![\w$]){re.escape(problem.entry_point or '')}\s*(?:<[^(){{}};]*>)?\([^{{}};]*\)[^{{}};\n]*\s*\Z"
+    return bool(problem.entry_point and re.search(header, without_literals(problem.prompt, problem.language)))
 
 
 def _undefined_names(text: str, lexer: Lexer) -> set[str]:

@@ -20,6 +20,8 @@ _OWN_EXIT = "exit() {{ local s=${{1-$?}}; case $s$BASH_SUBSHELL in 00) echo {mar
 _NAME = re.compile(r"[\w.:-]+")
 # The first line of a function: "add() {" or "function add {"
 _FUNCTION = re.compile(r"^(?:function[ \t]+)?([\w.:-]++)[ \t]*+(?:\([ \t]*+\))?[ \t]*+\n?\{[^\n]*", re.M)
+# source ./solution.sh, or . "$(dirname "$0")/add.sh"
+_SOURCE = re.compile(r"""^[ \t]*(?:source|\.)[ \t]+["']?(?:[^\n;]*/)?([\w.-]+\.(?:ba)?sh)["']?""", re.M)
 # Each call runs the answer in a separate shell, so that its definitions (such as a function called `set`) do not affect
 # the tests that check its output.
 _WRAPPER = """{name}() {{ bash -c '. ./{answer} "${{@:2}}" >/dev/null </dev/null; "$@"' answer {name} "$@"; }}\n"""
@@ -57,6 +59,8 @@ def _functions(text: str) -> Iterator[tuple[str, str]]:
 def _join_with_tests(parts: ProgramParts) -> Program:
     _, tests = split_tests(parts.tests)
     answer = complete_function(parts) if parts.is_completion else parts.answer
+    sourced = parts.solution_files({match[1] for match in _SOURCE.finditer(tests)})
+    tests = _SOURCE.sub(lambda match: ":" if match[1] in sourced else match[0], tests)  # the wrappers load the answer
     if parts.entry_point is None or not _NAME.fullmatch(parts.entry_point):
         raise JudgeError("tests for bash need an 'entry_point', the name of the function")
     wrapper = _WRAPPER.format(name=parts.entry_point, answer=_ANSWER)

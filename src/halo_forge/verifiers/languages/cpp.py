@@ -1,5 +1,6 @@
 """Compiling and running C++ with g++, clang++ and g++ for Windows."""
 
+import re
 from dataclasses import replace
 from functools import partial
 
@@ -11,6 +12,14 @@ from halo_forge.verifiers.languages import c
 from halo_forge.verifiers.languages.c_flags import with_flags
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
+_STANDARD = re.compile(r"c\+\+ ?(20|23)\b", re.I)
+
+
+def _requested_standard(prompt: str, _errors: str) -> str | None:
+    year = max(_STANDARD.findall(prompt), default=None)
+    return year and {"20": "-std=gnu++20", "23": "-std=gnu++2b"}[year]  # older compilers know only 2b
+
+
 GCC = CompiledLanguage(
     language=Language.CPP,
     names="main.cpp",
@@ -18,6 +27,7 @@ GCC = CompiledLanguage(
     compile=("{g++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-pthread"),
     flags=("-w", "-O2", "-std=gnu++17"),
     with_flags=with_flags,
+    newer_standard=_requested_standard,
     compile_env=c.MALLOC_ENV,
     headers=Headers(
         flags=rf"{c.KNOWN_FLAGS}|-std=(c|gnu)\+\+\w\w",

@@ -74,6 +74,10 @@ def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
 
 def _with_main(tests: str) -> str:
     """The tests with an added ``main`` that calls each ``#[test]`` function, if there are any."""
+    # A test may be called ``main``, which would be taken for the program's.
+    tests = _TEST.sub(
+        lambda test: re.sub(r"\bfn\s+main\b", "fn main_test", test[0]) if "#[test]" in test[1] else test[0], tests
+    )
     calls = []
     for declaration in declarations(tests, RUST):
         module = _MODULE.match(declaration.head)
@@ -136,6 +140,7 @@ def _resolve_rustup(on_path: Path) -> Path:
 
 
 _FAILED_ASSERTION = re.compile(rb"\bassertion .*failed")
+_NEEDS_2024 = re.compile(r"^error.*(?:Rust|edition) 2024", re.M)  # "let chains are only allowed in Rust 2024 or later"
 _NO_TESTS = "fn main() {}"
 _RUSTC = Tool("rustc", "apt install rustc", locate=_resolve_rustup)
 _CC = Tool("cc", "apt install gcc libc6-dev")
@@ -151,6 +156,7 @@ RUSTC = CompiledLanguage(
     tools=(_RUSTC, _CC),
     compile=(*_RUSTC_START, *_RUSTC_END),
     flags=("--edition=2021", "-C", "opt-level=2", "-C", "codegen-units=1"),
+    newer_standard=lambda prompt, errors: "--edition=2024" if _NEEDS_2024.search(errors) else None,
     self_test='fn main() { println!("ready"); }\n',
     tests=JoinedTests(partial(join, has_crates=False), _FAILED_ASSERTION, _RUSTC_FOR_TESTS, empty=_NO_TESTS),
 )
@@ -159,6 +165,7 @@ CARGO = replace(
     tools=(Tool("cargo", "apt install cargo", locate=_resolve_rustup), _RUSTC, _CC),
     compile=(*_CARGO_START, "{flags}"),
     flags=("--release",),
+    newer_standard=None,
     tests=JoinedTests(join, _FAILED_ASSERTION, _CARGO_FOR_TESTS, empty=_NO_TESTS),
 )
 
