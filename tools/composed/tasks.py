@@ -34,14 +34,14 @@ def generate(count: int = MAX_COUNT) -> Iterator[str]:
     for plan in plans():
         if len(prompts) == count:
             return
-        task = _task(plan)
+        task = task_of(plan)
         if task is not None and task["prompt"] not in prompts:
             prompts.add(task["prompt"])
             task["id"] = f"{NAME}/{len(prompts):03}-{task['id']}"
             yield json.dumps(task) + "\n"
 
 
-def _task(plan: Plan) -> JSONObject | None:
+def task_of(plan: Plan) -> JSONObject | None:
     """The problem for a plan, with the function's name as its id, or ``None`` if the task is useless.
 
     It is useless if a step changes nothing, if the result is always the same, or if a few assertions cannot test it. If

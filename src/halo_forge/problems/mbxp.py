@@ -30,7 +30,7 @@ TRAINING_SETS = {
     f"{NAME}:strong": f"{NAME}:strong-train",
 }
 STRONG_TESTS = Path(__file__).parent / "data" / "mbcpp-strong.json.gz"  # a function `generated_tests` for each id
-_REPOSITORY, _COMMIT = "amazon-science/mxeval", "e09974f990eeaf0c0e8f2b5eaff4be66effb2c86"
+REPOSITORY, _COMMIT = "amazon-science/mxeval", "e09974f990eeaf0c0e8f2b5eaff4be66effb2c86"
 _FILE = "data/mbxp/mbcpp_release_v1.2.jsonl"
 _SHA256 = "34a842515927e230eb2bd6e409a44c80a852b0afcbe1172786bd08cfef8b85b0"
 _TEST_IDS = range(11, 511)  # as in MBPP
@@ -106,18 +106,17 @@ def load(name: str, selection: Selection) -> ProblemSet:
 
     records = []
     generated = json.loads(gzip.decompress(STRONG_TESTS.read_bytes())) if "strong" in name else None
-    with open_file(str(_fetch(source)), source) as stream:
-        for record in read_records(stream, source):
-            if generated is not None:
-                if (function := generated.get(record.data["task_id"])) is None:
-                    continue
-                record.data["test"] = _with_function(record.data["test"], function)
-            if "one-example" in name or generated is not None:
-                record.data["prompt"] = _LATER_EXAMPLES.sub(r"\1", record.data["prompt"])
-            is_for_testing = int(record.data["task_id"].partition("/")[2]) in _TEST_IDS
-            if is_for_testing == (name in TRAINING_SETS):
-                records.append(record)
-    return replace(build_set(name.replace(":", "-"), _REPOSITORY, records, FORMAT, source, selection), revision=_COMMIT)
+    for record in fetch_records(_FILE, _SHA256, NAME, source):
+        if generated is not None:
+            if (function := generated.get(record.data["task_id"])) is None:
+                continue
+            record.data["test"] = _with_function(record.data["test"], function)
+        if "one-example" in name or generated is not None:
+            record.data["prompt"] = _LATER_EXAMPLES.sub(r"\1", record.data["prompt"])
+        is_for_testing = int(record.data["task_id"].partition("/")[2]) in _TEST_IDS
+        if is_for_testing == (name in TRAINING_SETS):
+            records.append(record)
+    return replace(build_set(name.replace(":", "-"), REPOSITORY, records, FORMAT, source, selection), revision=_COMMIT)
 
 
 def _with_function(tests: str, function: str) -> str:
@@ -126,11 +125,13 @@ def _with_function(tests: str, function: str) -> str:
     return f"{before}{function}\n{main}" + body.replace("return 0;", "generated_tests();\n    return 0;")
 
 
-def _fetch(source: Source) -> Path:
-    """Fetch the one file, because the whole repository is many times as large."""
-    url = f"https://raw.githubusercontent.com/{_REPOSITORY}/{_COMMIT}/{_FILE}"
+def fetch_records(file: str, sha256: str, name: str, source: Source) -> list[Record]:
+    """Fetch one file for the set `name`, because the whole repository is many times as large."""
+    url = f"https://raw.githubusercontent.com/{REPOSITORY}/{_COMMIT}/{file}"
     try:
-        return cached_download("sets", url, _SHA256, source.invalid, NAME)
+        path = cached_download("sets", url, sha256, source.invalid, name)
     except DownloadError as error:
-        advice = f"try again with a network, or name {_FILE} of a copy of github.com/{_REPOSITORY}"
-        raise ProblemFileError(f"{NAME} can't be fetched: {error}; {advice}") from error
+        advice = f"try again with a network, or name {file} of a copy of github.com/{REPOSITORY}"
+        raise ProblemFileError(f"{name} can't be fetched: {error}; {advice}") from error
+    with open_file(str(path), source) as stream:
+        return list(read_records(stream, source))

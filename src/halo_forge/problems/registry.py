@@ -23,6 +23,7 @@ from halo_forge._util.files import Record, Source, is_of_a_run, open_file, read_
 from halo_forge.errors import ProblemFileError, UserError, quote, quote_path
 from halo_forge.problems import (
     composed,
+    easy_go,
     exercism,
     hub,
     humaneval,
@@ -113,7 +114,7 @@ def names() -> list[str]:
 
 def is_known_set(name: str) -> bool:
     """Whether `name` is that of a problem set, such as ``apps:train``, and of no file."""
-    known = (*names(), *OTHER_NAMES, mbxp.NAME, *BENCHMARKS, *DATA_SETS)
+    known = (*names(), *OTHER_NAMES, mbxp.NAME, easy_go.NAME, *BENCHMARKS, *DATA_SETS)
     families = {re.split("[@:]", other)[0] for other in known}
     return re.split("[@:]", name)[0] in families and not os.path.exists(name)
 
@@ -136,6 +137,8 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
         return polyglot.load(name_or_path, selection)
     if name == mbxp.NAME and not os.path.exists(name_or_path):
         return mbxp.load(name_or_path, selection)
+    if name == easy_go.NAME and not os.path.exists(name_or_path):
+        return easy_go.load(name_or_path).selected(selection)
     if name == infilling.NAME:
         return infilling.load(name_or_path, selection)
     if name_or_path in swe_bench.SETS:

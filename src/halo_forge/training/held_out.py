@@ -9,13 +9,13 @@ from collections.abc import Container, Sequence
 from dataclasses import replace
 
 from halo_forge.errors import ProblemFileError, UserError, pluralise, quote
-from halo_forge.problems import load_problems, mbxp
+from halo_forge.problems import easy_go, load_problems, mbxp
 from halo_forge.problems.fingerprints import Fingerprint, among
 from halo_forge.training.split import Split, overlap
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note
 
-TRAINING_SETS = {"demo": "demo-train", **mbxp.TRAINING_SETS}
+TRAINING_SETS = {"demo": "demo-train", easy_go.NAME: easy_go.TRAINING_SET, **mbxp.TRAINING_SETS}
 """Maps each set that is only for testing to the set that is trained on instead."""
 
 _FEW = 0.2  # the largest share of a part that may be left out
