@@ -91,10 +91,11 @@ def _go_tasks() -> Iterator[tuple[Plan, JSONObject]]:
 
 
 def _in_go(plan: Plan, task: JSONObject) -> JSONObject | None:
-    """A Python task in Go, without its example; ``None`` if it returns a list or a dict."""
+    """A Python task in Go, without its example; ``None`` if it returns a list, a dict or a constant."""
     assertions = re.findall(r"assert \w+\((.*)\) (?:is|==) (.*)", task["tests"])
     cases = [(ast.literal_eval(f"[{arguments}]"), ast.literal_eval(result)) for arguments, result in assertions]
-    if (result_type := _RESULT_TYPES.get(type(cases[0][1]))) is None:
+    result_type = _RESULT_TYPES.get(type(cases[0][1]))
+    if result_type is None or len({result for _, result in cases}) == 1:
         return None
 
     name = re.sub(r"_(.)", lambda found: found[1].upper(), task["entry_point"])

@@ -48,6 +48,7 @@ def list_sets(_: Options) -> None:
     out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (docs/reference/polyglot.md).")
     out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], also from GitHub (docs/reference/infilling.md).")
     out().print("Easy C++, with a split for training: mbcpp, mbcpp:one-example and mbcpp:strong, also from GitHub.")
+    out().print("Easy Go, for a first training on a CPU: easy-go and easy-go:train, partly from GitHub.")
     instances = " and ".join(f"{name} ({subset.size})" for name, subset in swe_bench.SETS.items())
     out().print(f"Issues of real repositories: {instances} (docs/reference/swe-bench.md).")
     out().print(

@@ -17,7 +17,17 @@ from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import ProblemFileError, ResultFileError, UserError, convert_errors, pluralise, quote, quote_path
-from halo_forge.problems import ProblemSet, composed, hub, humaneval, load_problems, long_context, mbxp, swe_bench
+from halo_forge.problems import (
+    ProblemSet,
+    composed,
+    easy_go,
+    hub,
+    humaneval,
+    load_problems,
+    long_context,
+    mbxp,
+    swe_bench,
+)
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.exercism.tracks import TRACKS
@@ -231,7 +241,9 @@ def count_test_problems(prompts: str, problem_set: ProblemSet, result: Path | No
 
 def _is_for_testing(prompts: str, problem_set: ProblemSet) -> bool:
     """Whether a whole set is a benchmark, or the split ``test`` of a data set on the hub."""
-    benchmarks = map(_name_of_known_set, (humaneval.NAME, *mbxp.TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
+    benchmarks = map(
+        _name_of_known_set, (humaneval.NAME, easy_go.NAME, *mbxp.TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS)
+    )
     if problem_set.name in benchmarks or _POLYGLOT_NAME.fullmatch(problem_set.name):  # or a copy of that name
         return True
     if prompts in TRAINING_SETS or prompts.endswith(":test"):
