@@ -535,7 +535,7 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
         causes += _episodes_cut_short(run)
     if sum(cause.samples or 0 for cause in causes) < failure.samples:
         share = f"{failure.samples} of {run.result.samples.total} samples"
-        what = f"{share} failed for one reason, which is seldom the model's skill: {failure.reason}"
+        what = f"{share} failed for one reason: {failure.reason}"
         yield Caveat("common_failure", what, failure.advice, failure.problems, failure.samples)
 
 

@@ -1,4 +1,4 @@
-"""Detects that nearly all samples failed for the same reason, which points to the set-up and not to the model."""
+"""Detects that nearly all samples failed for the same reason, which may be the set-up, or a habit of the model."""
 
 from __future__ import annotations
 
@@ -30,6 +30,7 @@ _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
     r"|\S+:\d+($|:   )"  # "main.js:1" or "a.h:1:2:   required from …"
     r"|(\S+ )?(?i:warning|note|notice|deprecated):"  # a compiler, a linker or PHP continues after such a line
     r"|\S+ \w+Warning:"  # so do Python and Node after "main.py:2: UserWarning:"
+    r"|FAIL(\t.*)?$"  # go's closing status, such as "[setup failed]"
     r"|(exit status \d+|ended by SIGABRT)$|\d+ of \d+ tests? did not pass|.*: (failed|did not run)$"
 )
 # "KeyError: 1" in any line, also after the name of a test or pytest's "E"
@@ -152,6 +153,8 @@ def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> st
     if with_answer_language(problem, sample).language in _SCRIPTS:  # no library or flag helps a script to parse
         cause = f"--stop or {_prompt_option(problem)}" if sample.episode is None else "the agent's way of writing files"
         return f"read some answers, and see whether {cause} leaves the code incomplete"
+    if "cannot find package" in line:  # Go; a small model often invents packages
+        return "only Go's standard library is there; read some answers, and see whether the model invents imports"
     return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"
 
 

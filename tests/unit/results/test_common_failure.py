@@ -79,6 +79,7 @@ TRACEBACK = "Traceback (most recent call last):\n  f()\n"
         (COMPILE, ["error[E0425]: cannot find function `{entry}_of` in this scope"], "cannot find function"),
         (RUNTIME, ["NotImplementedError:"], "NotImplementedError"),
         (COMPILE, ['main.go:2:8: cannot find package "a/b" in any of:\n\t/go/src/a/b (from $GOROOT)'], "find package"),
+        (COMPILE, ['a.go:2:8: cannot find package "b" in any of:\n\t/b\nFAIL\tx [setup failed]\nFAIL'], "find package"),
         (RUNTIME, ["ended by SIGSEGV", "case 1 of 2: ended by SIGSEGV"], "SIGSEGV"),
         (Outcome.TIME_LIMIT, ["used more than 5 s of CPU time"], "ran out of time"),
         (WRONG, ["assert {entry}({line})\nNameError: name '{entry}' is not defined"], "NameError: name 'task_"),
