@@ -47,6 +47,12 @@ def test_an_answer_that_is_only_thinking_is_empty(form: SampleForm) -> None:
     assert _why_unusable(Problem("p", "def one():\n", Language.PYTHON), judged, 1, "pairs") == "empty"
 
 
+def test_the_length_of_a_row_has_its_thinking_and_only_one_answer_of_a_pair() -> None:
+    prompt, answer = [{"content": "?" * 300}], [{"content": "!", "reasoning_content": "." * 6000}]
+    for columns in ({"messages": prompt + answer}, {"prompt": prompt, "chosen": answer, "rejected": answer}):
+        assert 2100 < rows.Row(columns, "hash", ()).tokens < 2200
+
+
 def test_answers_without_code_are_not_the_same_program() -> None:
     problem = Problem("p", "Print 1.", Language.PYTHON)
     texts = ("I cannot do that.", "Sorry, but no.", "Sorry, but no.")

@@ -27,4 +27,5 @@ def run_export(options: DataExportOptions) -> int:
         return 1
     size = f"{pluralise(export.rows, 'row')} of {pluralise(export.problems, 'problem')}"
     console.print(f"\n{export.format}: {size} in {export.path}", style="bold", soft_wrap=True)
+    console.print(f"the longest row has about {export.longest_row_tokens:,} tokens")
     return 0

@@ -26,6 +26,8 @@ from halo_forge.training.forgeable import warn_of_passes_in_process, without_for
 from halo_forge.types import Feedback, TestStyle
 from halo_forge.types.events import Listener, Note
 
+_TRL_MAX_LENGTH = 1024
+
 
 def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -> DataExport:
     """Write the file of `spec` atomically. Raises `UserError` for bad input, and `Cancelled` if `cancel` is set."""
@@ -35,8 +37,10 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
         if name.endswith(".problems.jsonl") and is_of_a_run(name):
             raise UserError(f"{name} is a run's shortened copy of its problems; give its result, or the set itself")
     kept, dropped, problems = Counter[str](), Counter[str](), set[str]()
+    longest = 0
 
     def counted(all_rows: Iterable[Row]) -> Iterator[bytes]:
+        nonlocal longest
         for row in all_rows:
             stop_if_cancelled(cancel)
             if (line := row.line()) is None:
@@ -44,6 +48,7 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
                 continue
             kept.update(row.kinds)
             problems.add(row.problem_hash)
+            longest = max(longest, row.tokens)
             yield line
 
     with staging_folder(output) as folder:
@@ -52,8 +57,11 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
         else:
             all_rows = _rows_of_results(spec, folder, dropped, listener, cancel)
         count = write_rows(counted(all_rows), folder, output, listener)
+    if longest > _TRL_MAX_LENGTH and not spec.is_of_a_set:
+        cut = f"TRL cuts rows at {_TRL_MAX_LENGTH:,} tokens by default, and so may cut off their code"
+        listener(Note(f"warning: {cut}; set max_length=None in its configuration"))
     dropped = +dropped  # without the reasons whose count is 0
-    return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(dropped))
+    return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(dropped), longest)
 
 
 def _rows_of_results(

@@ -19,6 +19,7 @@ from halo_forge.answers.extract import extract_code
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.models.base import SamplingSettings
+from halo_forge.runs.planning import estimated_tokens
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import ignores_special_tokens, split_thinking
@@ -49,6 +50,18 @@ class Row:
     columns: JSONObject
     problem_hash: str
     kinds: tuple[str, ...]  # for the summary, such as "accepted" or "failed" for each sample in it
+
+    @property
+    def tokens(self) -> int:
+        """An estimate for the longest sequence that a trainer makes of this row. Its tokenizer is not known."""
+
+        def tokens_of(column: str) -> int:
+            return (
+                estimated_tokens(json.dumps(self.columns[column], ensure_ascii=False)) if column in self.columns else 0
+            )
+
+        answer = max(map(tokens_of, ("completion", "chosen", "rejected")))
+        return tokens_of("tools") + (tokens_of("messages") or tokens_of("prompt") + answer)
 
     def line(self) -> bytes | None:
         """The row as a line of JSON; ``None`` if it has a lone surrogate, which no trainer's loader can read."""

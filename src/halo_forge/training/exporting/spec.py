@@ -12,6 +12,7 @@ from typing import Annotated, Literal, Self
 
 from pydantic import model_validator
 
+from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.errors import UserError, option_of
 from halo_forge.runs.fields import PathName, Settings, at_least, parsed_by
 
@@ -67,6 +68,7 @@ class ExportSpec(ExportSettings, frozen=True):
         return self
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class DataExport:
     """What ``data export`` wrote.
@@ -76,6 +78,7 @@ class DataExport:
         rows, problems: the number of rows, and of the problems that they are from.
         kept: the number of exported samples by kind; for a problem set, the number of exported problems.
         dropped: the number of the others by reason, without what was not selected or repeats a test problem.
+        longest_row_tokens: an estimate from the bytes of the longest row.
     """
 
     path: Path | None
@@ -84,6 +87,7 @@ class DataExport:
     problems: int
     kept: Mapping[str, int]
     dropped: Mapping[str, int]
+    longest_row_tokens: int = 0
 
 
 class ModelExportSpec(Settings, frozen=True):
