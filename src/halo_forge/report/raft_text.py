@@ -30,6 +30,7 @@ from halo_forge.results.raft_run import (
     BASELINE,
     BETTER,
     GAIN,
+    OVER_SHAM,
     SHAM,
     UNDECIDED,
     UNLIKE,
@@ -54,12 +55,19 @@ _CLAIMS = {
     UNDECIDED: "The trained model is not shown to beat the untrained one under greedy decoding",
     UNLIKE: "The two models were not measured alike, so neither is shown to be better under greedy decoding",
 }
+_AGAINST_SHAM = {
+    BETTER: "beats",
+    WORSE: "is worse than",
+    UNDECIDED: "is not shown to beat",
+    UNLIKE: "was not measured like",
+}
 
 
 def verdict_sentence(run: RaftRun) -> str:
-    """The opening sentence of a run's summary."""
+    """The opening sentences of a run's summary."""
     losses = [f"{test.prompts}, by {_amount(test.gain)}" for test in run.also if test.gain.verdict == WORSE]
     end = f"; it got worse on {' and on '.join(losses)}." if losses else "."
+    end += "".join(f" {sentence}" for sentence in _compile_rate_and_sham(run))
     if run.tested_before:
         end += " The test problems were used before the last cycles were added, so a gain may be overstated."
     if not run.tests:
@@ -75,6 +83,21 @@ def verdict_sentence(run: RaftRun) -> str:
     gain = run.greedy.gain
     gains = _amount(gain) if run.tests_greedily else f"{_amount(gain)} greedily, and by {sampled}"
     return f"{_CLAIMS[gain.verdict]}: pass@1 changed by {gains}{end}"
+
+
+def _compile_rate_and_sham(run: RaftRun) -> Iterator[str]:
+    """Sentences on the greedy test, or else on the sampled one. The compile rate is named only if it differs."""
+    differences = (run.greedy or run).differences
+    greedy = "" if run.greedy is None else "greedy "
+
+    def compile_rate(pair: str) -> PairedDifference | None:
+        significant = (one for one in differences.get(pair, ()) if one.verdict in (BETTER, WORSE))
+        return next((one for one in significant if one.measure == "compile_rate"), None)
+
+    if (gain := compile_rate(GAIN)) is not None:
+        yield f"Its {greedy}compile rate changed by {_amount(gain)}."
+    for lead in filter(None, (*differences.get(OVER_SHAM, ())[:1], compile_rate(OVER_SHAM))):
+        yield f"It {_AGAINST_SHAM[lead.verdict]} the sham in {greedy}{measure_label(lead.measure)}: {_amount(lead)}."
 
 
 def headline(run: RaftRun) -> str:
@@ -157,6 +180,10 @@ def sentences(run: RaftRun) -> Iterator[str]:
         yield "With --stop-after-code, the model learned to end its answers after the code. Test answers were not cut."
     if run.is_agent:
         yield _too_long_sentence(run.cycles[run.chosen_cycle - 1])
+    for cycle in run.trainings:
+        if cycle.left_out:
+            subject = pluralise(cycle.left_out, "example was", "examples were")
+            yield f"In {cycle.name}, {subject} too long for the memory or --max-length, which favours short answers."
     if run.tests:
         yield _headroom_sentence(run)
         yield from _about_tests(run)
@@ -204,12 +231,13 @@ def warning_lines(run: RaftRun, *, is_brief: bool = False) -> Iterator[CaveatLin
 
 def _about_sham(run: RaftRun, sham: Cycle) -> str:
     chosen = run.cycles[run.chosen_cycle - 1]
-    count = "as many" if sham.kept >= chosen.kept else f"only {sham.kept}"
+    count = "as many" if sham.kept >= chosen.kept - chosen.left_out else f"only {sham.kept}"
     samples = "samples" if run.teacher is None else "of the teacher's samples,"
     references = ", without references" if chosen.sources.get("references") else ""
+    repeats = f" ({sham.kept - sham.repeats} different ones)" if sham.repeats else ""
     return (
-        f"sham: the same training on {count} {samples} kept at random{references}. A gain that it has too does not "
-        "come from the verifier."
+        f"sham: the same training on {count} {samples} kept at random{repeats}{references}. A gain that it has too "
+        "does not come from the verifier."
     )
 
 

@@ -20,6 +20,7 @@ from halo_forge.types.problem import is_greedy
 BASELINE, FINAL, SHAM = "baseline", "final", "sham"
 REFERENCE_CYCLE = 0  # stands for the cycle of a kept answer that is a reference solution
 GAIN = f"{FINAL} - {BASELINE}"
+OVER_SHAM = f"{FINAL} - {SHAM}"
 BETTER, WORSE, UNDECIDED = "better", "worse", "not distinguishable"
 UNLIKE = "not measured alike"  # the verdict when the two models were tested under different conditions
 
@@ -39,6 +40,7 @@ class Dropped(StrEnum):
     CUT_OFF = "did not end by itself"
     TOO_LONG = "too long for the student"
     UNLEARNABLE = "not learnable with the student's chat template"
+    NO_CONTINUATION = "not a continuation of the student's prompt"
     LOOKS_UP_TESTS = "with the values of its tests"
     SOLVED = "of a problem that is solved anyway"
     REPEATED = "the same program as another one"
@@ -112,6 +114,8 @@ class Cycle:
         energy_wh: energy for sampling and training; ``None`` if not all of it was measured.
         repaired: how many of the kept samples are later tries.
         sources: how many of them are the model's ``own``, the ``teacher``'s, and ``references``.
+        repeats: how many of the sham's samples repeat another one, because there were too few.
+        left_out: how many examples the training has left out for their length.
     """
 
     cycle: int
@@ -125,6 +129,8 @@ class Cycle:
     energy_wh: Number = None
     repaired: int = 0
     sources: Mapping[str, int] = field(default_factory=dict)
+    repeats: int = 0
+    left_out: int = 0
 
     @property
     def name(self) -> str:
@@ -287,4 +293,5 @@ def _cycle_fields(record: JSONObject) -> JSONObject:
     examples = zip(selection["samples"], selection["shown"], strict=False)  # "shown" has the texts of the first two
     shown = [(problem_id, cycle, text) for (problem_id, cycle, _index), text in examples]
     training = {**record["training"], "seconds": record["training_wall_s"]}
-    return {**record, **selection, "shown": shown, "training": training}
+    left_out = training.get("examples_left_out", 0)
+    return {**record, **selection, "shown": shown, "training": training, "left_out": left_out}

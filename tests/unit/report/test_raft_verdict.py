@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from halo_forge.report.raft_text import sentences, verdict_sentence, warning_lines
-from halo_forge.results.raft_run import BETTER, GAIN, UNDECIDED, WORSE, read_run
+from halo_forge.results.raft_run import BETTER, GAIN, OVER_SHAM, UNDECIDED, WORSE, read_run
 from support.raft_summaries import summary
 
 
@@ -24,6 +24,17 @@ def test_the_greedy_test_decides(value: float, verdict: str, claim: str) -> None
     sentence = verdict_sentence(read_run(summary() | {"greedy": further("set", value, verdict)}))
     assert sentence.startswith(f"The trained model {claim} the untrained one under greedy decoding")
     assert sentence.count(" points (") == 2
+
+
+@pytest.mark.parametrize("verdict", [BETTER, UNDECIDED])
+def test_the_sham_is_always_named_and_the_compile_rate_if_it_differs(verdict: str) -> None:
+    greedy = further("set", 0.0, UNDECIDED)
+    measures = greedy["differences"][OVER_SHAM] = greedy["differences"][GAIN]
+    measures["compile_rate"] = measures["pass_at_1"] | {"value": 0.5, "verdict": verdict}
+    text = verdict_sentence(read_run(summary() | {"greedy": greedy}))
+    assert "It is not shown to beat the sham in greedy pass@1" in text
+    for claim in ("compile rate changed by +50.0 points", "It beats the sham in greedy compile rate: +50.0"):
+        assert (claim in text) == (verdict == BETTER)
 
 
 def test_a_warning_keeps_the_names_of_its_tests_apart() -> None:
