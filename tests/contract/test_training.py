@@ -46,9 +46,10 @@ from halo_forge.training.job import (
     check_figures,
     read_figures,
 )
+from halo_forge.training.memory import ModelShape
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
-from halo_forge.training.resources import model_bytes, training_memory
+from halo_forge.training.resources import model_bytes
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.types.events import Counted, Done, Event, Note, Waiting
 
@@ -134,7 +135,7 @@ def test_a_model_without_one_hidden_size_is_refused_in_the_plan(tmp_path: Path) 
     transformers.AutoConfig.for_model("blt").save_pretrained(tmp_path)
     save_file({"weight": torch.zeros(1)}, tmp_path / "model.safetensors")
     with pytest.raises(UserError, match="blt has no hidden_size"):
-        training_memory(tmp_path, tokens=100)
+        ModelShape.of(tmp_path)
 
 
 def test_weights_of_an_unnamed_type_are_planned_in_float32_as_they_are_saved(base: Path) -> None:
@@ -322,7 +323,7 @@ def test_examples_come_back_as_they_were(tmp_path: Path) -> None:
 def test_the_trainer_counts_the_answer_and_its_end_and_no_padding(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """As its batches are made: the token that pads is the one that ends an answer."""
     batches: list[dict[str, Any]] = []
-    monkeypatch.setattr(train._SFTTrainer, "train", lambda self, **_: batches.extend(self.get_train_dataloader()))
+    monkeypatch.setattr(train.MicroBatchTrainer, "train", lambda self, **_: batches.extend(self.get_train_dataloader()))
     several = [Example(e.prompt, e.answer[: 2 + i] if i < 2 else e.answer) for i, e in enumerate(EXAMPLES * 4)]
     several = [Example(e.prompt, (*e.answer[:-1], END)) for e in several]
     train.LoraTrainer(job(base, settings=replace(SETTINGS, batch=6, micro_batch=6), examples=several), quiet).train()
@@ -351,7 +352,7 @@ def test_a_pad_token_without_an_embedding_is_neither_used_nor_lost(base: Path, m
     tokenizer.add_special_tokens({"pad_token": "[PAD]"})
     tokenizer.save_pretrained(base)
     batches: list[dict[str, Any]] = []
-    monkeypatch.setattr(train._SFTTrainer, "train", lambda self, **_: batches.extend(self.get_train_dataloader()))
+    monkeypatch.setattr(train.MicroBatchTrainer, "train", lambda self, **_: batches.extend(self.get_train_dataloader()))
     given = job(base, settings=replace(ONE_PASS, batch=3, micro_batch=3))
     trained(given)
     assert batches[0]["input_ids"].max() < tokenizer.pad_token_id

@@ -112,7 +112,7 @@ def test_from_the_first_sample_to_the_summary(calm: tuple[CommandLine, Answer]) 
         assert len(example["prompt"]) == sample["prompt_tokens"]
     first_round = [line for line in lines.values() if line["index"] < 4 and line["finish_reason"] == "stop"]
     assert summary["sham"]["selection"]["kept"] == min(kept["kept"], len(first_round))
-    assert "minutes at the trial's speed" in answer.err
+    assert "plan: time: about" in answer.err
     assert "under greedy decoding" in answer.out
     moved = shutil.copytree(root / "cycle_1" / "final_model", talker.directory / "moved")
     assert "the model's training includes" in talker(*FULL[:3], str(moved), *SWAPPED, "--dry-run").complaint

@@ -200,21 +200,25 @@ def full(
 
 
 @signatures.like_raft(RaftSettings)
-def train_raft(model: PathLike, prompts: PathLike, **settings: Any) -> TrainingResult:
+def train_raft(
+    model: PathLike, prompts: PathLike, *, dry_run: bool = False, **settings: Any
+) -> TrainingResult | DryRun:
     """Train a model on its own correct samples, as ``halo-forge raft train`` does.
 
     This is `full` without the measurements before and after training.
     """
     fields = {"model": model, "prompts": prompts, **settings}
-    result: TrainingResult = _call_task("halo_forge.training.raft.execute:execute", RaftSpec, fields)
+    function = "dry_run" if dry_run else "execute"
+    result: TrainingResult | DryRun = _call_task(f"halo_forge.training.raft.execute:{function}", RaftSpec, fields)
     return result
 
 
 @signatures.like_sft(SftSettings)
-def train_sft(model: PathLike, data: PathLike, **settings: Any) -> TrainingResult:
+def train_sft(model: PathLike, data: PathLike, *, dry_run: bool = False, **settings: Any) -> TrainingResult | DryRun:
     """Train a model on the answers in a file or a data set, as ``halo-forge sft train`` does. See `full` for errors."""
     fields = {"model": model, "data": data, **settings}
-    result: TrainingResult = _call_task("halo_forge.training.sft:execute", SftSpec, fields)
+    function = "dry_run" if dry_run else "execute"
+    result: TrainingResult | DryRun = _call_task(f"halo_forge.training.sft:{function}", SftSpec, fields)
     return result
 
 

@@ -93,12 +93,22 @@ class _FullFunction(Protocol[_Keywords]):
 
 
 class _RaftFunction(Protocol[_Keywords]):
+    @overload
+    def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
+        self, model: PathLike, prompts: PathLike, *, dry_run: Literal[True], **settings: Any
+    ) -> DryRun: ...
+    @overload
     def __call__(
         self, model: PathLike, prompts: PathLike, *_: _Keywords.args, **settings: _Keywords.kwargs
     ) -> TrainingResult: ...
 
 
 class _SftFunction(Protocol[_Keywords]):
+    @overload
+    def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
+        self, model: PathLike, data: PathLike, *, dry_run: Literal[True], **settings: Any
+    ) -> DryRun: ...
+    @overload
     def __call__(
         self, model: PathLike, data: PathLike, *_: _Keywords.args, **settings: _Keywords.kwargs
     ) -> TrainingResult: ...

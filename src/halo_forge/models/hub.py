@@ -14,7 +14,8 @@ from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
 from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
 
-_FILE_PATTERNS = ["*.json", "*.jinja", "*.txt", "*.model", "*.safetensors"]
+_DESCRIPTION_PATTERNS = ["*.json", "*.jinja", "*.txt", "*.model"]
+_FILE_PATTERNS = [*_DESCRIPTION_PATTERNS, "*.safetensors"]
 _OTHER_FORMATS = ["original/*", "metal/*"]  # a second copy of the weights, for other programs
 # Mistral's consolidated* files are usually a second copy too. The fallback is for models without other safetensors.
 _DEFAULT_PATTERNS = {"allow_patterns": _FILE_PATTERNS, "ignore_patterns": [*_OTHER_FORMATS, "consolidated*"]}
@@ -115,6 +116,15 @@ def _translate_errors(hub_id: str) -> Iterator[None]:
         if not is_absent or isinstance(cause, GatedRepoError):
             raise
         raise ModelError(f"there is no model directory '{hub_id}', and {error}") from cause
+
+
+def fetch_description(hub_id: str, folder: Path) -> Path | None:
+    """Download a model without its weights into `folder`, and return that; ``None`` if it is only an adapter."""
+    from huggingface_hub.utils.tqdm import disable_progress_bars
+
+    with _translate_errors(hub_id), disable_progress_bars():
+        hf.snapshot_download(hub_id, local_dir=folder, allow_patterns=_DESCRIPTION_PATTERNS, ignore_patterns="*/*")
+    return None if (folder / "adapter_config.json").exists() else folder
 
 
 def _list_remote_files(repository: str) -> tuple[str, Files]:

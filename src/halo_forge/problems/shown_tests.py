@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
+from halo_forge.answers.extract import extract_program
 from halo_forge.answers.extract.choice import MAX_TEST_CHARS
+from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.errors import pluralise
-from halo_forge.types import Problem
+from halo_forge.types import Problem, Sample
 
 _LITERAL = r"""(?:"[^"\n]*+"|'[^'\n]*+'|(?<![\w.])\d++(?:\.\d++)?)"""
 _TOKEN = re.compile(rf"{_LITERAL}|[()]")
@@ -72,13 +73,18 @@ def shown_tests_warning(problems: Sequence[Problem]) -> str | None:
     )
 
 
-def looks_up_tests(problem: Problem, answer: str) -> bool:
-    """Whether an answer has the unusual values of several tests: it compares with an input, or has the result."""
+def looks_up_tests(problem: Problem, answer: Sample) -> bool:
+    """Whether the judged program has the unusual values of several tests: it compares an input, or has a result."""
+    return _has_values_of(problem.tests or "", problem, answer)
+
+
+def _has_values_of(tests: str, problem: Problem, answer: Sample) -> bool:
     if problem.tests is None or problem.entry_point is None:
         return False
-    lines = _COMMENT.sub("", answer[:MAX_TEST_CHARS]).splitlines()
-    if "```" in answer:  # the explanation after a program may quote examples
-        lines = "\n".join(lines).partition("```")[2].partition("```")[0].splitlines()
+    program = extract_program(problem, reclassify_completion(problem, answer))  # thinking and prose may quote examples
+    if not isinstance(program, str):
+        return False
+    lines = _COMMENT.sub("", program[:MAX_TEST_CHARS]).splitlines()
     code = "\n".join(line for line in lines if f"{problem.entry_point}(" not in line)  # no examples of its use
 
     task = re.split(r"(?m)^\W*(?:>|assert\b)", problem.prompt)[0]  # its own constants come before the examples
@@ -88,15 +94,15 @@ def looks_up_tests(problem: Problem, answer: str) -> bool:
     results = numbers - usual
 
     found = set()
-    for call in _calls(_GENERATED_TESTS.sub("", problem.tests), problem.entry_point):
+    for call in _calls(_GENERATED_TESTS.sub("", tests), problem.entry_point):
         inputs = {value for value in compared.intersection(call.arguments) if len(value) > 1 or value.isdigit()}
         found.add(frozenset(inputs | results.intersection(call.following)))
     return len(found - {frozenset()}) > 1
 
 
-def copies_shown_tests(problem: Problem, answer: str) -> bool:
+def copies_shown_tests(problem: Problem, answer: Sample) -> bool:
     """`looks_up_tests` for a model's answer. Unlike the author of a reference, the model has seen only the prompt."""
-    return problem.tests is not None and looks_up_tests(replace(problem, tests=problem.prompt), answer)
+    return _has_values_of(problem.prompt, problem, answer)
 
 
 def _unquoted(literals: Sequence[str]) -> set[str]:

@@ -15,8 +15,9 @@ from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.report.escaping import printable
 from halo_forge.report.numbers import format_dollars, format_period, format_significant
+from halo_forge.report.training_plan_text import estimate_rows, phase_table
 from halo_forge.types import JSONObject
-from halo_forge.types.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, Typical, total
+from halo_forge.types.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, TrainingPlan, Typical, total
 
 _UNKNOWN = "not known"
 _LABEL_WIDTH = 12
@@ -25,16 +26,37 @@ _Row = tuple[str, str]  # a label and its text
 
 
 def full_text(plan: DryRun) -> str:
-    """The whole plan: a paragraph for each run, and one for all of them."""
+    """The whole plan: a paragraph for each run, and one for all of them. A training has one table instead."""
+    if plan.training is not None:
+        table = [("", line) for line in phase_table(plan.runs, plan.training)]
+        return _joined([table, list(_training_rows(plan, plan.training))])
     paragraphs = [[("", run.title), *_run_rows(run)] for run in plan.runs]
     if len(plan.runs) > 1:
         paragraphs.append([("", f"all {len(plan.runs)} runs"), ("work", _samples_text(plan)), *_token_rows(plan)])
     paragraphs[-1] += [*_disk_rows(plan), *_precision_rows(plan), *(("note", note) for note in plan.notes)]
-    return "\n\n".join("\n".join(printable(_line(*row)) for row in rows) for rows in paragraphs)
+    return _joined(paragraphs)
+
+
+def _joined(paragraphs: list[list[_Row]]) -> str:
+    return "\n\n".join("\n".join(printable(_line(*row)) for row in rows) for rows in paragraphs if rows)
+
+
+def _training_rows(plan: DryRun, training: TrainingPlan) -> Iterator[_Row]:
+    yield from estimate_rows(training)
+    if plan.runs:
+        yield from _disk_rows(plan)
+        yield from _token_rows(plan)
+    of_runs = (row for run in plan.runs for row in _run_rows(run))
+    yield from dict.fromkeys(row for row in of_runs if row[0] in ("language", "at once", "engine", "WARNING"))
+    yield from _precision_rows(plan)
+    yield from (("note", note) for note in plan.notes)
 
 
 def brief_lines(plan: DryRun) -> list[str]:
     """The plan in a line each for the work, an agent's episodes, what they typically take, and the precision."""
+    estimates = [f"plan: {label}: {text}" for label, text in estimate_rows(plan.training or TrainingPlan())]
+    if not plan.runs:
+        return estimates
     first, *others = plan.runs
     size = f"{len(plan.runs)} runs" if others else pluralise(first.problems, "problem") + format_period(first.dates)
     cost = "" if plan.cost is None else f"; {_cost_text(plan)}"
@@ -49,7 +71,7 @@ def brief_lines(plan: DryRun) -> list[str]:
         where = f" on {smallest.benchmark}" if len(plan.precision) > 1 else ""
         detects = f"; can detect {_difference(smallest)}" if others else ""  # a single run compares nothing
         lines.append(f"plan: interval{where} {_interval(smallest)}{detects}")
-    return lines
+    return lines + estimates
 
 
 def to_json(plan: DryRun) -> JSONObject:

@@ -16,8 +16,9 @@ from halo_forge._util.cache import file_sha256
 from halo_forge.errors import StoreError
 from halo_forge.models.directories import resolve
 from halo_forge.store import files
-from halo_forge.store.lines import encode_document, read_lines
+from halo_forge.store.lines import encode_document
 from halo_forge.training import done_marker
+from halo_forge.training.examples import read_examples
 from halo_forge.training.job import Job, TrainingStep, TrainSettings
 from halo_forge.types import JSONObject
 
@@ -57,11 +58,12 @@ class Checkpoints:
             "examples": file_sha256(self._job.examples),
             "settings": self._job.settings.as_json() | {"micro_batch": None},  # may be lowered if memory runs out
             "processes": self._job.processes,
+            "left_out": self._admitted.count(False),
         }
 
     @cached_property
-    def _example_count(self) -> int:
-        return sum(1 for _ in read_lines(self._job.examples))
+    def _admitted(self) -> list[bool]:
+        return [self._job.admits(len(example.input_ids)) for example in read_examples(self._job.examples)]
 
     def latest(self) -> Checkpoint | None:
         """The intact checkpoint with the most steps; ``None`` if there is none."""
@@ -78,11 +80,12 @@ class Checkpoints:
         return max(candidates, key=lambda checkpoint: len(checkpoint.steps), default=None)
 
     def _comparable(self, job: JSONObject) -> JSONObject:
-        """A job's identity with the actual number of steps in place of `TrainSettings.steps`, which is a minimum."""
+        """A job's identity with the actual numbers of steps and examples in place of the settings that give them."""
         if job["base"] == os.path.abspath(self._job.base):  # earlier releases recorded only the path
             job = job | {"base": self._identity["base"]}
-        steps = TrainSettings.from_json(job["settings"]).total_steps(self._example_count)
-        return job | {"settings": job["settings"] | {"steps": steps}}
+        steps = TrainSettings.from_json(job["settings"]).total_steps(sum(self._admitted))
+        settings = job["settings"] | {"steps": steps, "exact_steps": None, "max_length": None}
+        return {"left_out": 0} | job | {"settings": settings}
 
     def commit(self, checkpoint: Checkpoint) -> None:
         """Mark a checkpoint that TRL has written as complete, and only then delete the others."""

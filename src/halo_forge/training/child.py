@@ -6,7 +6,8 @@ import os
 import subprocess
 import threading
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
+from pathlib import Path
 
 from halo_forge._util.child import Child, python_module
 from halo_forge._util.hangs import HangWatch
@@ -41,6 +42,13 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
     if watch.reason is not None:
         raise ChildHung(watch.reason)
     return status
+
+
+def oom_kills() -> int:
+    """How many processes the kernel has killed for lack of memory, in any cgroup; 0 if it does not say."""
+    with suppress(OSError, KeyError):
+        return int(dict(map(str.split, Path("/proc/vmstat").read_text().splitlines()))["oom_kill"])
+    return 0
 
 
 def _kill_at_end(child: Child, cancel: threading.Event) -> None:

@@ -94,15 +94,20 @@ def _judged_text(tokenizer: PromptTokenizer, problem: Problem, sample: Sample) -
 
 
 def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
-    """Another model's sample as a training example. Its thinking is kept only if the student thinks too."""
+    """Another model's sample as a training example. Its thinking is kept only if the student thinks too.
+
+    If only the student thinks, it reads an empty thinking block. Learning that block would teach it not to think.
+    """
     request = prompt_for(problem, tokenizer.settings)
     prompt = tokenizer.encode(request)
     form = reclassify_completion(problem, sample).form  # a teacher may answer a completion prompt as in a chat
     thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample), form=form))
     if ignores_special_tokens(problem):
         text = without_special_tokens(text, problem.language)
-    if (marks := tokenizer.thinking_marks) is not None:
+    if (marks := tokenizer.thinking_marks) is not None and thought:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
+    elif marks is not None:
+        prompt = prompt + tokenizer.encode_continuation(with_thinking(marks, tokenizer.think_prefix(prompt), "", ""))
     elif tokenizer.style is PromptStyle.CHAT and tokenizer.has_template:
         text = _answer_header(tokenizer) + text
     answer = _encode_answer(tokenizer, request, text)

@@ -19,6 +19,7 @@ from halo_forge.errors import TrainingError, pluralise
 from halo_forge.store import files
 from halo_forge.store.lines import decode_as, encode_document
 from halo_forge.training.enums import DEFAULT_LAYERS, Layers
+from halo_forge.training.micro_batches import MemoryLimits
 from halo_forge.types import JSONObject
 
 DEFAULT_STEPS = 30
@@ -43,12 +44,15 @@ class TrainSettings:
         epochs: passes over the examples. More epochs are run if they are needed to reach `steps`.
         steps: minimum number of optimiser steps; 0 if the user has chosen the `epochs`.
         batch: examples per step.
-        micro_batch: examples in memory at once.
+        micro_batch: the most examples in memory at once.
         warmup: share of the steps before the peak learning rate, which then falls linearly to 0.
         clip: maximum gradient norm.
         rank, alpha: the LoRA rank and scaling factor.
         bf16: compute in bfloat16 (``None``: if the device supports it). The adapter itself stays in float32.
         layers: the kinds of layers that get an adapter.
+        max_length: examples with more tokens are left out.
+        load_in_4bit: quantise the frozen weights while training (QLoRA).
+        exact_steps: replaces `epochs` and `steps`, for a control that has to match another training.
     """
 
     learning_rate: float | None = None
@@ -63,12 +67,16 @@ class TrainSettings:
     seed: int = 0
     bf16: bool | None = None
     layers: tuple[Layers, ...] = DEFAULT_LAYERS
+    max_length: int | None = None
+    load_in_4bit: bool = False
+    exact_steps: int | None = None
 
     def as_json(self) -> JSONObject:
-        """The settings for a record. The default layers are left out, so that records of earlier releases match."""
+        """The settings for a record. Newer ones are left out at their defaults, so that earlier records match."""
         record = asdict(self) | {"layers": [kind.value for kind in self.layers]}
-        if self.layers == DEFAULT_LAYERS:
-            del record["layers"]
+        for name in ("layers", "max_length", "load_in_4bit", "exact_steps"):
+            if getattr(self, name) == getattr(TrainSettings(), name):
+                del record[name]
         return record
 
     @classmethod
@@ -77,8 +85,8 @@ class TrainSettings:
 
     @property
     def at_once(self) -> int:
-        """Examples per forward pass: the largest number up to `micro_batch` that divides the batch evenly."""
-        return next(n for n in range(min(self.micro_batch, self.batch), 0, -1) if self.batch % n == 0)
+        """The most examples in one forward pass."""
+        return min(self.micro_batch, self.batch)
 
     def shared_by(self, processes: int) -> TrainSettings:
         return replace(self, batch=max(1, self.batch // processes))
@@ -117,7 +125,7 @@ class TrainSettings:
                 f"WARNING: --epochs {self.epochs:g} is {pluralise(steps, 'step')}, and fewer than {MIN_STEPS} hardly "
                 f"change a model; --epochs {enough_epochs} would be enough"
             )
-        if steps >= self.epochs * steps_per_pass + 1:
+        if self.exact_steps is None and steps >= self.epochs * steps_per_pass + 1:
             return f"note: there are few examples, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
         return None
 
@@ -126,7 +134,7 @@ class TrainSettings:
         steps_per_pass = self.pass_steps(examples)
         steps_for_epochs = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
         min_steps = min(self.steps, _MAX_EPOCHS * steps_per_pass)
-        return max(steps_for_epochs, min_steps, 1)
+        return self.exact_steps or max(steps_for_epochs, min_steps, 1)
 
 
 def default_learning_rate(hidden: int) -> float:
@@ -181,6 +189,8 @@ class TrainFigures:
         end_token: the token that was learned in place of an end token that LoRA cannot learn, if any.
         checkpointing: whether gradient checkpointing was used; ``None`` if not recorded.
         speeds: the `Speeds` that a trial has measured.
+        left_out, longest: the number of examples that were too long, and the tokens of the longest other one.
+        update_kept: the share of the adapter's update that the rounded merged weights have.
     """
 
     examples: int
@@ -204,6 +214,9 @@ class TrainFigures:
     end_token: str | None = None
     checkpointing: bool | None = None
     speeds: Speeds | None = None
+    left_out: int = 0
+    longest: int | None = None
+    update_kept: float | None = None
 
 
 class Diverged(TrainingError):
@@ -266,10 +279,16 @@ def check_figures(figures: TrainFigures) -> None:
 
 def memory_advice(job: Job, stage: str) -> str:
     """What to do if memory ran out in this stage of a job."""
-    at_once = job.settings.shared_by(job.processes).at_once
-    if stage == TRAINING_STAGE and at_once > 1:
-        return f"give --micro-batch {at_once // 2}"
-    return "free some memory, or train a smaller model"
+    options = ["--max-length"] if stage == TRAINING_STAGE and not job.trial else []
+    if stage in (LOADING_STAGE, TRAINING_STAGE) and not job.settings.load_in_4bit:
+        options.append("--load-in-4bit")
+    return (f"give {' or '.join(options)}, " if options else "") + "free some memory, or train a smaller model"
+
+
+def why_none_fits(job: Job, shortest: int) -> str:
+    if job.limits.too_long is None:
+        return f"--max-length {job.settings.max_length} leaves no example; give at least {shortest}"
+    return f"memory ran out even for the shortest example, of {shortest:,} tokens; {memory_advice(job, LOADING_STAGE)}"
 
 
 def prepare_environment(environment: MutableMapping[str, str]) -> None:
@@ -292,6 +311,7 @@ def show_one_gpu(environment: MutableMapping[str, str]) -> None:
             environment[name] = environment[name].partition(",")[0]
 
 
+LOADING_STAGE = "starting the trainer"
 TRAINING_STAGE = "training"  # the only stage whose memory use depends on the batch size
 ADAPTER = "adapter"
 FINAL_MODEL = "final_model"
@@ -317,6 +337,12 @@ class Job:
     settings: TrainSettings
     processes: int = 1
     trial: bool = False
+    limits: MemoryLimits = field(default_factory=MemoryLimits)
+
+    def admits(self, length: int) -> bool:
+        """Whether an example of this many tokens is learned. None is ever cut."""
+        too_long = self.limits.too_long
+        return length <= (self.settings.max_length or length) and (too_long is None or length < too_long)
 
     def write(self, path: Path) -> None:
         files.atomic_write(path, [json.dumps(asdict(self), default=str).encode()])
@@ -325,7 +351,8 @@ class Job:
     def read(cls, path: Path) -> Job:
         data = json.loads(path.read_bytes())
         paths = {name: Path(data[name]) for name in ("base", "examples", "place")}
-        return cls(**data | paths | {"settings": TrainSettings.from_json(data["settings"])})
+        settings, limits = TrainSettings.from_json(data["settings"]), MemoryLimits(**data.get("limits", {}))
+        return cls(**data | paths | {"settings": settings, "limits": limits})
 
     def write_figures(self, figures: TrainFigures) -> None:
         files.atomic_write(self.place / FIGURES, [encode_document(asdict(figures))])

@@ -24,6 +24,7 @@ from halo_forge.errors import (
     PhaseFailed,
     RunKilled,
     TrainingError,
+    pluralise,
 )
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import sha256_of
@@ -50,11 +51,21 @@ from halo_forge.store.lines import decode_judged, decode_line, encode_document, 
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
-from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, JOB_FILE, Job, TrainSettings, memory_advice
+from halo_forge.training.job import (
+    ADAPTER,
+    FIGURES,
+    FINAL_MODEL,
+    JOB_FILE,
+    LOADING_STAGE,
+    Job,
+    TrainSettings,
+    memory_advice,
+)
 from halo_forge.training.merged import was_dropped_since
+from halo_forge.training.micro_batches import Attempt
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.rounds import Rounds
-from halo_forge.training.teacher import Teacher, for_teacher, teacher_errors
+from halo_forge.training.teacher import Teacher, asked_with, for_teacher, teacher_errors
 from halo_forge.types import Feedback, JSONObject, PromptStyle
 from halo_forge.types.events import Counted, Event, Finished, Listener, Note, NoteKind, Waiting, waiting
 
@@ -124,12 +135,12 @@ class Trainer:
         for name in (ADAPTER, FINAL_MODEL):  # an interrupted training may have written a part of them
             shutil.rmtree(work / name, ignore_errors=True)
         work.mkdir(parents=True, exist_ok=True)
-        job = Job(base, paths.examples, work, settings, self.processes, trial)
+        job = _with_earlier_limits(Job(base, paths.examples, work, settings, self.processes, trial))
         resumed = Checkpoints(job).latest() if (work / CHECKPOINTS).exists() else None
         paths.energy.unlink(missing_ok=True)
         is_measured = self.hardware_metrics and not trial and resumed is None  # the earlier steps would be missing
         with _measure_training(paths.energy) if is_measured else nullcontext():
-            self._run(job, paths.log)
+            self._run_until_it_fits(job, paths.log)
 
         if not trial and self.load_tokenizer is not None:
             lineage = [*self._lineage_of(previous_model or base), stage_id(Checkpoint(work / ADAPTER).sha256())]
@@ -154,16 +165,28 @@ class Trainer:
         gguf_hashes = [] if self.unpacked_from is None else [sha256_of(self.unpacked_from)]
         return [stage_id(digest) for digest in (*gguf_hashes, weights.sha256())]
 
-    def _run(self, job: Job, log_path: Path) -> None:
+    def _run_until_it_fits(self, job: Job, log_path: Path) -> None:
+        notes: set[str] = set()
+        while (failed := self._run(job, log_path, notes)) is not None:
+            limits, change = job.limits.after(failed)
+            size = f"{pluralise(failed.examples, 'example')} of {failed.length:,} tokens"
+            self.listener(Note(f"note: memory ran out with {size}; {change}"))
+            job = replace(job, limits=limits)
+
+    def _run(self, job: Job, log_path: Path, shown_notes: set[str]) -> Attempt | None:
+        """Start the training process once. Returns the micro-batch for which memory ran out, if there is one."""
         file = job.place / JOB_FILE
         job.write(file)
         command = ["halo_forge.training.trainer", str(file)]
         if self.processes > 1:
             command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
         errors: list[str] = []
-        stages = ["starting the trainer"]
+        stages = [LOADING_STAGE]
+        attempt: Attempt | None = None
+        ran_out, earlier_kills = False, child.oom_kills()
 
         def on_line(line: str) -> None:
+            nonlocal attempt, ran_out
             try:
                 message = json.loads(line)
             except ValueError:
@@ -171,14 +194,19 @@ class Trainer:
             match message:
                 case {"step": [number, steps, loss, norm]}:
                     self.listener(Counted("steps", number, steps, f"loss {loss:.3f}, gradient norm {norm:.2f}"))
+                case {"attempt": fields}:
+                    attempt = Attempt(**fields)
                 case {"stage": stage}:
+                    attempt = None
                     stages.append(stage)
                     self.listener(Waiting(stage))
-                case {"note": text}:
+                case {"note": text} if text not in shown_notes:
+                    shown_notes.add(text)
                     self.listener(Note(text))
                 case {"failed": reason}:
                     errors.append(reason)
                 case {"out_of_memory": memory}:
+                    ran_out = True
                     errors.append(f"{memory} ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
 
         try:
@@ -186,8 +214,20 @@ class Trainer:
                 status = child.listen(command, self.cancel, on_line, log.fileno())
         except ChildHung as hung:
             raise TrainingError(f"while {stages[-1]}, the process that trains {hung}") from hung
+        if attempt is not None and (ran_out or (status == -signal.SIGKILL and child.oom_kills() > earlier_kills)):
+            return attempt
         if errors or status:
             raise TrainingError(errors[0] if errors else _exit_message(job, status, stages[-1], log_path))
+        return None
+
+
+def _with_earlier_limits(job: Job) -> Job:
+    """The job with the limits of an interrupted one, if it can resume that one's checkpoint with them."""
+    try:
+        limited = replace(job, limits=Job.read(job.place / JOB_FILE).limits)
+    except (OSError, ValueError, LookupError, TypeError):  # there was none, or its file is damaged
+        return job
+    return limited if limited != job and Checkpoints(limited).latest() is not None else job
 
 
 def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
@@ -275,17 +315,17 @@ class PhaseRunner:
     def sample_teacher(
         self, teacher: Teacher, style: PromptStyle, ids: Path, output: Path, rounds: Rounds | None
     ) -> None:
-        """Have the teacher answer the training problems in the student's prompt `style`. See `sample`."""
+        """Have the teacher answer the training problems for a student with this prompt `style`. See `sample`."""
         if self._is_done(output):
             return
 
         plan, settings = self.plan, teacher.settings.given()
         settings.update(model=teacher.model, prompts=plan.trained_on, only=ids, seed=plan.seed_of(1))
+        style = teacher.prompt_style(style, output)
         settings.update(prompt_style=style, prompt_revision=plan.settings.prompt_revision)
         settings["stop_after_code"] = plan.stop_after_code and style is PromptStyle.CHAT
         runner = replace(self, listener=self._tell_of_teacher)
-        asked = f"--teacher, asked with the student's {style} prompts"
-        with teacher_errors(ModelError, asked), teacher_errors(PhaseFailed):
+        with teacher_errors(ModelError, asked_with(style)), teacher_errors(PhaseFailed):
             runner._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
 
     def _tell_of_teacher(self, event: Event) -> None:

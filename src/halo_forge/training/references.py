@@ -95,7 +95,7 @@ def passing_references(
             stops = stop_sequences(problem, tokenizer.settings, tokenizer.style)
             cut = truncate_at_stop(whole.text, stops)  # a sampled answer ends there too, and may then lack a helper
             answer = whole if cut is None else replace(whole, text=cut)
-            if looks_up_tests(problem, answer.text):
+            if looks_up_tests(problem, answer):
                 return "with the tests' values"
             verdict = judge(judging.verifier, problem, answer)
             if verdict.score is None:

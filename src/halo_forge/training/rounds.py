@@ -80,7 +80,7 @@ class Rounds:
 
 def usable_program(problem: Problem, sample: Sample, verdict: Verdict) -> str | None:
     """The normalised program of a sample that is right and complete; otherwise ``None``."""
-    is_usable = verdict.passed and is_whole(sample) and not copies_shown_tests(problem, sample.text)
+    is_usable = verdict.passed and is_whole(sample) and not copies_shown_tests(problem, sample)
     return normalised_program(problem, sample) if is_usable else None
 
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import ast
 import hashlib
+import itertools
 import re
 import warnings
 from collections import Counter
@@ -261,7 +262,8 @@ def select_randomly(
     """Select `count` random samples, whatever their verdicts, to train the control model (the sham).
 
     If training on these also brings a gain, that gain does not come from the verifier. Samples that were cut off or
-    do not fit are dropped as in `select`, because no verifier is needed to notice them.
+    do not fit are dropped as in `select`, because no verifier is needed to notice them. If too few are left, some
+    are repeated.
     """
     candidates = list(candidates)
     finished_ids = _finished_problems(candidates)
@@ -273,7 +275,8 @@ def select_randomly(
             usable.append(candidate)
         else:
             dropped[reason] += 1
-    return TrainingSelection(tuple(usable[:count]), {**dropped, Dropped.OVER_CAP: max(0, len(usable) - count)})
+    kept = tuple(itertools.islice(itertools.cycle(usable), count))
+    return TrainingSelection(kept, {**dropped, Dropped.OVER_CAP: max(0, len(usable) - count)})
 
 
 def _has_regular_end(candidate: TrainingCandidate) -> bool:

@@ -8,15 +8,17 @@ from __future__ import annotations
 import json
 import os
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby, islice
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
-from halo_forge.errors import StoreError, UserError, pluralise
+from halo_forge._util.text import format_bytes
+from halo_forge.errors import StoreError, TrainingError, UserError, convert_errors, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
+from halo_forge.models.preview import missing_download
 from halo_forge.models.prompt_style import trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
@@ -25,7 +27,7 @@ from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
 from halo_forge.results.stages import stage_id
-from halo_forge.runs.inputs import download_model, trainable
+from halo_forge.runs.inputs import download_model, refuse_untrainable, trainable
 from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store import files
@@ -34,10 +36,13 @@ from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, check_movable, declare, set_aside_from
 from halo_forge.training import done_marker
 from halo_forge.training.conversations import Encoded, remark_lines
+from halo_forge.training.estimates import Work, described, estimate, unknown_note
 from halo_forge.training.examples import IGNORED, Example, context_length, from_teacher, load_tokenizer, write_examples
 from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.held_out import without_own_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
+from halo_forge.training.memory import Device, ModelShape
+from halo_forge.training.micro_batches import left_out_warning
 from halo_forge.training.outputs import training_outputs
 from halo_forge.training.phases import Trainer, check_installed
 from halo_forge.training.plan import PLAN, CyclePaths
@@ -48,9 +53,11 @@ from halo_forge.training.sft_data import as_problem_set, check_data, read_data
 from halo_forge.training.sft_rows import Columns
 from halo_forge.training.spec import SftSpec
 from halo_forge.training.summary import measured_training, training_figures
+from halo_forge.training.thinking_notes import data_notes
 from halo_forge.training.trial import try_training
 from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.types.events import Listener, Note
+from halo_forge.types.events import Listener, Note, Planned
+from halo_forge.types.plan import DryRun, Expected, PlannedTraining, TrainingPlan
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION, __version__
 
 _OTHER_USES = (PLAN, "cycle.json", MODEL_FILE, ADAPTER_FILE)  # signs of a RAFT run, a cycle or a model
@@ -76,19 +83,10 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
         TrainingError: the training was refused or failed.
         Cancelled: `cancel` was set.
     """
-    check_installed()
-    paths = SftPaths(Path(spec.output))
-    _refuse_other_uses(paths.root)
-    if spec.fresh or not done_marker.is_complete(paths.root):
-        check_data(str(spec.data), names_columns=bool(spec.prompt_columns))
+    paths = _checked_paths(spec)
     source = download_model(find_model(str(spec.model)), listener, cancel)  # another file may stand in for it
     base = trainable(source, listener, cancel)
-    outputs = training_outputs(paths, exports=spec.export is not None)
-    declare(reads=[spec.data, gguf_file(source), *resolve(base).directories], writes=outputs)
-    requested = _identity(spec, base)
-    exporter = Exporter.of(spec, source, cancel)
-    if exporter is not None:
-        exporter.check(base)
+    exporter, requested = _checked_outputs(spec, source, base, cancel), _identity(spec, base)
     if done_marker.is_complete(paths.root) and not spec.fresh:
         _refuse_other_settings(paths, requested)
         listener(Note(f"{paths.root} is complete already; --fresh trains again"))
@@ -101,13 +99,61 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     return TrainingResult(paths.final_model, paths.record, json.loads(paths.record.read_bytes()))
 
 
+def dry_run(spec: SftSpec, listener: Listener, cancel: threading.Event) -> DryRun:
+    """The plan of `spec`, after the checks of `execute` that need no loaded model. Raises `UserError` for a mistake."""
+    paths, source = _checked_paths(spec), find_model(str(spec.model))
+    refuse_untrainable(source)
+    training, notes = TrainingPlan(), []
+    if (download := missing_download(source)) is not None:
+        size = "" if download.size_bytes is None else f" (about {format_bytes(download.size_bytes)})"
+        notes.append(f"{download.what}{size} will be downloaded into {download.directory}")
+
+    with described(source) as base, convert_errors(TrainingError, to=UserError):
+        if base is None:
+            return DryRun((), (), (*notes, unknown_note(source)), training)
+        _checked_outputs(spec, source, base, cancel)
+        if done_marker.is_complete(paths.root) and not spec.fresh:
+            _refuse_other_settings(paths, _identity(spec, base))
+            notes.append(f"{paths.root} is complete already; --fresh trains again")
+        else:
+            check_writable(paths.root, str(paths.root))
+            shape = ModelShape.of(base, in_4_bits=spec.load_in_4bit)
+            _, data = _read_examples(spec, base, listener, cancel)
+            work = _checked_work(spec, base, data.examples)
+            if left_out := len(data.examples) - work.trainings[0].examples:
+                notes.append(left_out_warning(left_out, len(data.examples), work.long_example))
+            training = estimate(work, shape, Device.here())
+    return DryRun((), (), tuple(notes), training)
+
+
+def _checked_paths(spec: SftSpec) -> SftPaths:
+    """The training's files, after the checks that need no model."""
+    check_installed()
+    paths = SftPaths(Path(spec.output))
+    _refuse_other_uses(paths.root)
+    if spec.fresh or not done_marker.is_complete(paths.root):
+        check_data(str(spec.data), names_columns=bool(spec.prompt_columns))
+    return paths
+
+
+def _checked_outputs(spec: SftSpec, source: ModelSource, base: Path, cancel: threading.Event) -> Exporter | None:
+    """Check what the training writes. Returns the exporter, if it has one."""
+    outputs = training_outputs(SftPaths(Path(spec.output)), exports=spec.export is not None)
+    declare(reads=[spec.data, gguf_file(source), *resolve(base).directories], writes=outputs)
+    exporter = Exporter.of(spec, source, cancel)
+    if exporter is not None:
+        exporter.check(base)
+    return exporter
+
+
 def _identity(spec: SftSpec, base: Path) -> JSONObject:
     """The settings that determine the outcome of the training."""
     data = Path(spec.data)
     with files.store_errors(data):
         sha256 = file_sha256(data) if os.path.isfile(data) else None
     columns = {"prompt_columns": list(spec.prompt_columns), "answer_columns": list(spec.answer_columns)}
-    return (columns if spec.prompt_columns else {}) | {
+    optional = (columns if spec.prompt_columns else {}) | ({} if spec.thinking is None else {"thinking": spec.thinking})
+    return optional | {
         "model": str(spec.model),
         "base": str(base),
         "data": str(spec.data),
@@ -131,25 +177,13 @@ def _train(
     done_marker.refuse_if_locked(paths.root)
     check_movable(paths.root, paths.earlier_work(spec))
 
-    style = PromptStyle(spec.prompt_style)
-    columns = Columns(spec.prompt_columns, spec.answer_columns) if spec.prompt_columns else None
-    if columns is not None or (problems := as_problem_set(str(spec.data))) is None:
-        tokenizer = _tokenizer(base, style)
-        data = read_data(str(spec.data), tokenizer, context_length(base), cancel, columns)
-    else:  # the prompts are those of a run
-        tokenizer = load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=PROMPT_REVISION))
-        problems = replace(problems, problems=without_own_tests(str(spec.data), problems.problems, listener))
-        data = _references(problems, tokenizer, context_length(base), listener, cancel)
-    examples = data.examples
-    for line in (*data.notes, *remark_lines(data.remarks), *_shown_example(tokenizer, examples[0])):
-        listener(Note(line))
-    settings = spec.train_settings(spec.seed)
-    settings.planned_steps(len(examples), spec.train_gpus)  # raises if there are too few, before anything is written
+    shape = ModelShape.of(base, in_4_bits=spec.load_in_4bit)
+    tokenizer, data = _read_examples(spec, base, listener, cancel)
+    examples, work = data.examples, _checked_work(spec, base, data.examples)
 
     trainer = Trainer(spec.train_gpus, cancel, listener, spec.hardware_metrics, lambda: tokenizer, gguf_file(source))
-    disk = DiskNeeds(trainings=1, model=model_bytes(base))
-    disk.check(paths.root)
-    try_training(trainer, base, settings, exporter, paths.root, disk)
+    trial = try_training(trainer, base, work.settings, exporter, paths.root, work.disk)
+    listener(Planned(DryRun((), (), training=estimate(work, shape, Device.here(), trial))))
 
     done_marker.lock_directory(paths.root)
     set_aside_from(paths.root, paths.earlier_work(spec))
@@ -158,13 +192,48 @@ def _train(
     sequences = "" if answers == len(examples) else f" in {pluralise(len(examples), 'sequence')}"
     tokens = sum(len(example.labels) - example.labels.count(IGNORED) for example in examples)
     listener(Note(f"{pluralise(answers, 'answer')} to learn{sequences}, {pluralise(tokens, 'token')} in the loss"))
-    wall_s = trainer.train(base, paths, settings, learned=data.fingerprints)
+    wall_s = trainer.train(base, paths, work.settings, learned=data.fingerprints)
     return {
         "halo_forge": __version__,
         "training": training_figures(read_figures(paths.figures)),
         "training_wall_s": wall_s,
         "training_hardware": measured_training(paths.energy),
     }
+
+
+def _read_examples(
+    spec: SftSpec, base: Path, listener: Listener, cancel: threading.Event
+) -> tuple[PromptTokenizer, Encoded]:
+    """The examples of ``--data`` with their encoder. The user is shown how they were read."""
+    style = PromptStyle(spec.prompt_style)
+    columns = Columns(spec.prompt_columns, spec.answer_columns) if spec.prompt_columns else None
+    if columns is not None or (problems := as_problem_set(str(spec.data))) is None:
+        tokenizer = _tokenizer(base, style, spec.thinking)
+        data = read_data(str(spec.data), tokenizer, context_length(base), cancel, columns)
+        data.notes.extend(data_notes(tokenizer, data))
+    else:  # the prompts are those of a run
+        sampling = SamplingSettings(prompt_style=style, thinking=spec.thinking, prompt_revision=PROMPT_REVISION)
+        tokenizer = load_tokenizer(base, sampling)
+        problems = replace(problems, problems=without_own_tests(str(spec.data), problems.problems, listener))
+        data = _references(problems, tokenizer, context_length(base), listener, cancel)
+    for line in (*data.notes, *remark_lines(data.remarks), *_shown_example(tokenizer, data.examples[0])):
+        listener(Note(line))
+    return tokenizer, data
+
+
+def _checked_work(spec: SftSpec, base: Path, examples: Sequence[Example]) -> Work:
+    """The work of learning these examples. It is refused if they are too few, or if the disk is too small."""
+    settings, all_lengths = spec.train_settings(spec.seed), [len(example.input_ids) for example in examples]
+    if not (lengths := [length for length in all_lengths if length <= (spec.max_length or length)]):
+        raise UserError(f"--max-length {spec.max_length} leaves no example; give at least {min(all_lengths)}")
+    training = PlannedTraining("training", len(lengths), settings.planned_steps(len(lengths), spec.train_gpus))
+    disk = DiskNeeds(trainings=1, model=model_bytes(base))
+    disk.check(Path(spec.output))
+
+    epochs = training.steps / settings.pass_steps(len(lengths))
+    tokens = round(epochs * sum(lengths))
+    trained = Expected(tokens, tokens, f"in {epochs:.3g} epoch{'' if epochs == 1 else 's'}")
+    return Work((training,), settings, spec.train_gpus, disk, max(lengths), trained)
 
 
 def _shown_example(tokenizer: PromptTokenizer, example: Example) -> Iterator[str]:
@@ -205,11 +274,12 @@ def _references(
     return data
 
 
-def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
+def _tokenizer(base: Path, style: PromptStyle, thinking: bool | None = None) -> PromptTokenizer:
     """The encoder of the examples. A base model's directory with a chat template learns to chat, as is usual in SFT."""
     if style is PromptStyle.AUTO:
         style = trained_style(resolve(base)) or style
-    return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))
+    sampling = SamplingSettings(prompt_style=style, thinking=thinking, prompt_revision=FIRST_PROMPT_REVISION)
+    return load_tokenizer(base, sampling)
 
 
 def _refuse_other_uses(root: Path) -> None:

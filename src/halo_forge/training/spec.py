@@ -93,6 +93,8 @@ class LoraSettings(Settings, frozen=True):
     epochs: _Epochs = 3.0
     batch_size: _Count = 8
     micro_batch: _Count = 4
+    max_length: Annotated[int | None, _must(lambda tokens: tokens >= 2, "give 2 or more")] = None
+    load_in_4bit: bool = False
     rank: _Count = 16
     layers: Annotated[tuple[Layers, ...] | Sequence[str] | str, parsed_by(_parse_layers)] = DEFAULT_LAYERS
     train_gpus: _Count = 1
@@ -122,6 +124,8 @@ class LoraSettings(Settings, frozen=True):
             alpha=2 * self.rank,
             seed=seed,
             layers=_parse_layers(self.layers),
+            max_length=self.max_length,
+            load_in_4bit=self.load_in_4bit,
         )
 
 
@@ -136,6 +140,7 @@ class SftSettings(LoraSettings, frozen=True):
     prompt_columns: Annotated[Sequence[str], parsed_by(_parse_columns)] = ()
     answer_columns: Annotated[Sequence[str], parsed_by(_parse_columns)] = ()
     prompt_style: StyleName = PromptStyle.AUTO
+    thinking: bool | None = None
     seed: Annotated[int, _must(lambda seed: 0 <= seed < SEED_LIMIT, f"give 0 or more, below {SEED_LIMIT}")] = 0
     hardware_metrics: bool = True
     fresh: bool = False

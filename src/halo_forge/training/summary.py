@@ -189,6 +189,8 @@ def training_figures(figures: TrainFigures) -> JSONObject:
     last = figures.steps[-1]
     return {
         "examples": figures.examples,
+        "examples_left_out": figures.left_out,
+        "longest_example": figures.longest,
         "steps": len(figures.steps),
         "epochs": len(figures.steps) / figures.pass_steps,
         "layers": figures.layers,
@@ -211,6 +213,7 @@ def training_figures(figures: TrainFigures) -> JSONObject:
         "same_greedy": f"{figures.same_greedy} of {figures.prompts_checked}",
         "log_prob_gap_after_merging": figures.logit_gap,
         "log_prob_gap_after_rounding": figures.rounding_gap,
+        "update_kept_after_rounding": figures.update_kept,
         "tokens": figures.tokens,
         "seconds": figures.seconds,
         "device": figures.device,

@@ -10,14 +10,17 @@ from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from enum import Enum
+from pathlib import Path
 from typing import Any, get_args
 
 from halo_forge.errors import ModelError, UserError, convert_errors, did_you_mean
 from halo_forge.models.base import ReasoningEffort
 from halo_forge.models.registry import ENGINES, EngineRequest, check_request
 from halo_forge.runs.fields import several
+from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import RunSettings
-from halo_forge.types import JSONObject
+from halo_forge.store import RunFiles
+from halo_forge.types import JSONObject, PromptStyle
 
 # The student's values for these would not fit another model, so the teacher starts from the defaults.
 _MODEL_SPECIFIC = ("engine", "engine_option", "thinking", "reasoning_effort", "think_budget")
@@ -43,6 +46,14 @@ def for_teacher(advice: str) -> str:
         advice += f" (with an empty value: --teacher-option {inherited[1]}=)"
     advice = re.sub(rf"{_START}model(?![\w-])", "--teacher", advice)
     return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
+
+
+def asked_with(style: PromptStyle) -> str:
+    """The start of an error message about a teacher that got prompts of this style."""
+    if style is PromptStyle.AUTO:
+        return "--teacher"
+    remedy = " (without --prompt-style, it gets its own)" if style is PromptStyle.COMPLETION else ""
+    return f"--teacher, asked with the student's {style} prompts{remedy}"
 
 
 def teacher_errors(kind: type[Exception], prefix: str = "") -> AbstractContextManager[None]:
@@ -109,6 +120,14 @@ class Teacher:
         except ModelError as error:
             reason = for_teacher(str(error))
             raise ModelError(reason if reason.startswith("--teacher") else f"--teacher: {reason}") from None
+
+    def prompt_style(self, student: PromptStyle, result: Path | None) -> PromptStyle:
+        """How to ask the teacher. That of a base model gets its own style, unless its stored `result` has another."""
+        started = {} if result is None else started_run(RunFiles.of(result))
+        is_replayed = self.model.startswith("scripted:")  # a file of answers has no style of its own
+        if student is PromptStyle.CHAT or is_replayed or started.get("sampling", {}).get("prompt_style") == student:
+            return student
+        return PromptStyle(self.settings.prompt_style)
 
     def identity(self) -> JSONObject:
         """The model and settings that determine the teacher's samples, limited to those that it can override."""

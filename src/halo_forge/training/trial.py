@@ -44,7 +44,7 @@ def try_training(
         paths = CyclePaths(folder)
         write_examples(paths.examples, [example] * settings.batch)
         try:
-            seconds = trainer.train(base, paths, settings, trial=True)
+            seconds = trainer.train(base, paths, replace(settings, max_length=None), trial=True)
         except TrainingError as error:
             last_log_line = last_line(paths.log.read_bytes()) or "it printed nothing"
             raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None  # the log will be deleted
@@ -73,20 +73,15 @@ def _trial_folder(root: Path) -> Iterator[Path]:
                 folder.rmdir()
 
 
-def most_examples(plan: Plan, problems: Sequence[Problem]) -> int:
-    """How many answers the first cycle can keep. An episode counts once, even if it is learned in parts."""
+def most_examples(plan: Plan, problems: Sequence[Problem], cycle: int = 1) -> int:
+    """How many answers a cycle can keep. An episode counts once, even if it is learned in parts."""
     judgeable = [problem for problem in problems if problem.fault is None]
     learnable = sum(problem.solution is not None and not problem.is_tree for problem in judgeable)
     references = learnable if plan.rules.references is References.ALL else 0
-    return len(judgeable) * min(plan.rules.per_problem, plan.drawn.samples) + references
+    return len(judgeable) * min(plan.rules.per_problem, cycle * plan.drawn.samples) + references
 
 
 def check_enough_steps(plan: Plan, problems: Sequence[Problem]) -> None:
     """Raise `UserError` if no selection of samples of these `problems` could be enough to train on."""
-    examples, condition = most_examples(plan, problems), "even if every sample is right,"
-    each = min(plan.rules.per_problem, plan.drawn.samples) if plan.draws_in_rounds else plan.drawn.samples
-    for_sham = each * sum(problem.fault is None for problem in problems)
-    if plan.control is not None and for_sham < examples:  # the advice for fewer examples works for both
-        examples, condition = for_sham, "the sham learns no references:"
-    with convert_errors(TrainingError, to=lambda why: UserError(f"{condition} {why}")):
-        plan.training.planned_steps(examples, plan.processes)
+    with convert_errors(TrainingError, to=lambda why: UserError(f"even if every sample is right, {why}")):
+        plan.training.planned_steps(most_examples(plan, problems), plan.processes)

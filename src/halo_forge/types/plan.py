@@ -122,12 +122,46 @@ class Precision:
 
 
 @dataclass(frozen=True, slots=True)
+class Expected:
+    """An estimated range, and the `assumption` behind it in words."""
+
+    low: int
+    high: int
+    assumption: str
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedTraining:
+    """One training, with its most examples and steps. `after` is the title of the run before it, if there is one."""
+
+    title: str
+    examples: int
+    steps: int
+    after: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class TrainingPlan:
+    """The unfinished trainings of a command, and what the whole command is expected to take."""
+
+    trainings: tuple[PlannedTraining, ...] = ()
+    generated_tokens: Expected | None = None
+    trained_tokens: Expected | None = None
+    seconds: Expected | None = None
+    memory_bytes: Expected | None = None
+    disk_bytes: Expected | None = None
+    warnings: tuple[str, ...] = ()
+
+
+@loads_older_pickles
+@dataclass(frozen=True, slots=True)
 class DryRun:
     """The plan of a command: its runs, how precise their scores will be, and remarks on both."""
 
     runs: tuple[RunPlan, ...]
     precision: tuple[Precision, ...]
     notes: tuple[str, ...] = ()
+    training: TrainingPlan | None = None
 
     @property
     def prompt_tokens(self) -> int | None:

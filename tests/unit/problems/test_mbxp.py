@@ -15,6 +15,7 @@ import halo_forge as hf
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems, mbxp
 from halo_forge.problems.shown_tests import copies_shown_tests, looks_up_tests, shown_tests_warning, shows_all_tests
+from halo_forge.types import Sample, SampleForm
 
 VALUES = {7: 21, 12: 36, 40: 120}
 EXAMPLES = "".join(f" * > triple({given})\n * {wanted}\n" for given, wanted in VALUES.items())
@@ -56,12 +57,15 @@ def test_the_split_is_that_of_mbpp_and_one_variant_hides_tests() -> None:
         ("switch (n) { case 12: case 40: return 3 * n; } return 0;", True),
         ("return n == 0 ? 0 : 3 * n; // 21, 36 and 120", False),
         ("```cpp\nreturn 3 * n;\n```\nIt gives 21 and 36.", False),
+        ("<think>\n```\n21, 36\n```\n</think>\n```cpp\nint triple(int n) {\nreturn 3 * n;\n}\n```", False),
+        ("<think>\n```\n3 * n\n```\n</think>\n```cpp\nint triple(int n) {\nreturn n < 9 ? 21 : 36;\n}\n```", True),
     ],
 )
 def test_a_table_of_the_tests_values_is_found(answer: str, is_lookup: bool) -> None:
-    assert looks_up_tests(load_problems("mbcpp").problems[0], answer) is is_lookup
-    assert copies_shown_tests(load_problems("mbcpp").problems[0], answer) is is_lookup
-    assert not copies_shown_tests(load_problems("mbcpp:one-example").problems[0], answer)
+    sample = Sample("p", 0, answer, SampleForm.SOLUTION if "```" in answer else SampleForm.COMPLETION)
+    assert looks_up_tests(load_problems("mbcpp").problems[0], sample) is is_lookup
+    assert copies_shown_tests(load_problems("mbcpp").problems[0], sample) is is_lookup
+    assert not copies_shown_tests(load_problems("mbcpp:one-example").problems[0], sample)
 
 
 def test_the_strong_tests_follow_their_review() -> None:

@@ -132,10 +132,7 @@ def test_only_what_can_be_learned_counts_towards_enough_steps() -> None:
     for plan, problems in [(few, solved), *unlearnable]:
         with pytest.raises(UserError, match="even if every sample is right, 6 examples"):
             check_enough_steps(plan, problems)
-    with pytest.raises(UserError, match="the sham learns no references: 6 examples"):
-        check_enough_steps(replace(with_references, control=Control.SHAM), solved)
-    with pytest.raises(UserError, match=r"the sham learns no references: 4 examples.* --batch-size 2,"):
-        check_enough_steps(replace(with_references, control=Control.SHAM), solved[:4])
+    check_enough_steps(replace(with_references, control=Control.SHAM), solved)  # the sham repeats its samples
 
 
 def test_one_kept_sample_is_singular() -> None:

@@ -24,6 +24,8 @@ from support.patience import SOON_S
 
 pytestmark = pytest.mark.slow  # real processes
 
+EXAMPLE = '{"prompt": [1], "answer": [2]}\n'
+
 
 @pytest.fixture(autouse=True)
 def modules(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -165,7 +167,7 @@ def test_a_terminals_interrupt_is_for_the_parent(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["optimizer.pt", "halo-forge.json"])
 def test_a_checkpoint_with_a_damaged_file_of_the_right_size_is_not_resumed(tmp_path: Path, name: str) -> None:
-    (tmp_path / "examples.jsonl").write_text("{}\n")
+    (tmp_path / "examples.jsonl").write_text(EXAMPLE)
     (tmp_path / "model.safetensors").touch()
     checkpoints = Checkpoints(Job(tmp_path, tmp_path / "examples.jsonl", tmp_path, TrainSettings()))
     checkpoint = Checkpoint(checkpoints.folder / "checkpoint-5", (), None, 1.0)
@@ -182,7 +184,7 @@ def test_a_checkpoint_with_a_damaged_file_of_the_right_size_is_not_resumed(tmp_p
 @pytest.mark.parametrize("change", ["moved", "recorded by its path", "model.safetensors", "config.json"])
 def test_a_checkpoint_is_for_the_same_model_wherever_it_is(tmp_path: Path, change: str) -> None:
     job = Job(tmp_path / "base", tmp_path / "examples.jsonl", tmp_path, TrainSettings())
-    job.examples.write_text("{}\n")
+    job.examples.write_text(EXAMPLE)
     job.base.mkdir()
     (job.base / "model.safetensors").touch()
     checkpoints = Checkpoints(job)
@@ -199,7 +201,7 @@ def test_a_checkpoint_is_for_the_same_model_wherever_it_is(tmp_path: Path, chang
 
 
 def test_checkpoints_of_a_folder_named_tilde_stay_out_of_the_home_folder(tmp_path: Path) -> None:
-    (tmp_path / "examples.jsonl").write_text("{}\n")
+    (tmp_path / "examples.jsonl").write_text(EXAMPLE)
     checkpoints = Checkpoints(Job(tmp_path, tmp_path / "examples.jsonl", Path("~/sft"), TrainSettings()))
     assert checkpoints.folder.expanduser().is_relative_to(Path.cwd() / "~")
 
@@ -209,7 +211,7 @@ def test_a_resumed_training_counts_its_earlier_time_and_has_no_energy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_resumed: bool
 ) -> None:
     paths, earlier_s = CyclePaths(tmp_path), 1e6
-    paths.examples.write_text("{}\n")
+    paths.examples.write_text(EXAMPLE)
     (tmp_path / "model.safetensors").touch()
     if is_resumed:
         checkpoints = Checkpoints(Job(tmp_path, paths.examples, paths.work, TrainSettings()))

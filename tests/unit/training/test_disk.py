@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import resource
 import shutil
 from dataclasses import replace
@@ -21,7 +20,7 @@ from halo_forge.training.enums import KeepMerged
 from halo_forge.training.job import ADAPTER, FINAL_MODEL
 from halo_forge.training.merged import drop_merged_weights
 from halo_forge.training.plan import CyclePaths, RunPaths
-from halo_forge.training.raft import execute, preview
+from halo_forge.training.raft import execute, preview, work
 from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import RaftSpec
 from halo_forge.types import Language, Problem
@@ -134,30 +133,23 @@ def test_a_disk_without_room_for_the_adapters_copy_is_reported_and_the_weights_s
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ({"think_budget": 8000, "train_gpus": 4}, "for 2 examples of 3,"),
-        ({"teacher": "big", "teacher_option": ["thinking=on"]}, "for 4 examples of 3,"),
-        ({"max_tokens": 3000, "tries": 2}, "for 4 examples of [12],"),
-        ({"think_budget": 8000, "tries": 4}, "for 4 examples of 10,000 "),
-        ({}, r"for 4 examples of \d{3} tokens at once; longer ones need more"),
+        ({"thinking": True}, range(3000, 4000)),
+        ({"thinking": True, "max_tokens": 9, "teacher": "big", "teacher_option": ["max-tokens="]}, range(3000, 4000)),
+        ({"teacher": "big", "teacher_option": ["thinking=on"]}, range(500, 1000)),
+        ({"max_tokens": 3000, "tries": 2}, range(1000, 3000)),
+        ({}, range(500, 1000)),
     ],
 )
-def test_the_memory_note_has_the_usual_examples_of_one_gpu(
-    monkeypatch: pytest.MonkeyPatch, options: dict[str, Any], expected: str
-) -> None:
-    monkeypatch.setattr(preview, "training_memory", lambda base, tokens: (GB, GB))  # these need transformers
-    monkeypatch.setattr(preview, "context_length", lambda base: 10_000)
+def test_memory_is_planned_for_a_fairly_long_example(options: dict[str, Any], expected: range) -> None:
     spec = RaftSpec(model="m", prompts="demo-train", limit=1, dev_share=0, **options)
     problems = execute._choose_problems(spec, ignore)
-    memory, _ = preview._training_notes(execute._plan(spec, Path(), problems), problems.parts, FIVE_CYCLES)
-    assert re.search(expected, memory)
+    plan = execute._plan(spec, Path(), problems)
+    assert work.long_example(plan, problems.parts.train, thinks=bool(spec.thinking)) in expected
 
 
 @pytest.mark.parametrize(("references", "tokens"), [("none", range(40, 100)), ("unsolved", range(1000, 2000))])
-def test_the_longest_example_has_a_template_and_may_be_a_reference(
-    monkeypatch: pytest.MonkeyPatch, references: Any, tokens: range
-) -> None:
-    monkeypatch.setattr(preview, "context_length", lambda base: 10_000)
+def test_the_longest_example_has_a_template_and_may_be_a_reference(references: Any, tokens: range) -> None:
     spec = RaftSpec(model="m", prompts="demo-train", limit=1, dev_share=0, max_tokens=10, references=references)
     plan = execute._plan(spec, Path(), execute._choose_problems(spec, ignore))
     problem = Problem("a", "Add.", Language.PYTHON, solution="x = 1\n" * 800)
-    assert preview._long_example(plan, [problem]) in tokens
+    assert work.long_example(plan, [problem], thinks=False) in tokens

@@ -854,7 +854,7 @@ def test_a_run_resumes_with_the_default_of_tries_written_out(tmp_path: Path) -> 
         check_resumable(place, with_tries(2), knows_base=True)
 
 
-def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
+def test_the_sham_has_as_many_samples_and_steps_as_the_cycle_that_is_tested(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ours = cycles(PLAN, tmp_path)
@@ -862,15 +862,18 @@ def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
         here = ours.paths.cycle(number)
         here.root.mkdir()
         trained = {"training": asdict(replace(PLAN.training, batch=number, micro_batch=9))}
-        here.record.write_text(json.dumps({"settings": trained, "selection": {"kept": number}}))
+        here.record.write_text(
+            json.dumps({"settings": trained, "selection": {"kept": 6 * number}, "training": {"steps": 5}})
+        )
     kept: list[int] = []
     settings: list[TrainSettings] = []
     monkeypatch.setattr(Cycles, "_unbiased_candidates", lambda self: [candidate("a", index) for index in range(9)])
     monkeypatch.setattr(Cycles, "_write_selection", lambda self, here, selection: kept.append(len(selection.kept)))
     monkeypatch.setattr(Cycles, "_train", lambda *given: settings.append(given[-1]))
     ours.run_sham(2)
-    assert kept == [2]
-    assert settings == [replace(PLAN.training, batch=2)]
+    replace(ours, plan=replace(PLAN, go_on=True)).run_sham(2)
+    assert kept == [12, 12], "although there are only 9 samples"
+    assert settings == [replace(PLAN.training, batch=2, exact_steps=steps) for steps in (5, 10)]
 
     # The usual advice does not work, because the settings are those of the cycle.
     monkeypatch.setattr(Cycles, "_train", lambda *given: given[-1].planned_steps(1))
@@ -881,7 +884,9 @@ def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
 def test_a_sham_without_samples_starts_no_training(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ours = cycles(PLAN, tmp_path)
     ours.paths.cycle(1).root.mkdir()
-    ours.paths.cycle(1).record.write_text(json.dumps({"selection": {"kept": 3}}))
+    ours.paths.cycle(1).record.write_text(
+        json.dumps({"selection": {"kept": 3}, "training": {}, "settings": {"training": {}}})
+    )
     monkeypatch.setattr(Cycles, "_unbiased_candidates", lambda self: [candidate("a", 0, finish=FinishReason.LENGTH)])
     with pytest.raises(TrainingError, match=r"no complete answer .* leave out --control"):
         ours.run_sham(1)

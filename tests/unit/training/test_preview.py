@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import threading
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -16,26 +16,32 @@ from gguf import GGUFWriter
 
 from halo_forge.models.registry import find_model
 from halo_forge.problems import load_problems
+from halo_forge.report.plan_text import full_text
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.resume import StoredProgress
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.registry import Tasks
 from halo_forge.training import done_marker
 from halo_forge.training import plan as plans
+from halo_forge.training.estimates import estimate
 from halo_forge.training.examples import Example, write_examples
 from halo_forge.training.job import Speeds
+from halo_forge.training.memory import Device, ModelShape
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
-from halo_forge.training.raft.preview import Setup, _duration_notes, dry_run_preview, preflight, preview
+from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight, preview
+from halo_forge.training.raft.work import expected_work
 from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.types import SampleKeys, SamplingOverrides
 from halo_forge.types.events import ignore
 from halo_forge.types.plan import Download, EnginePlan
 from support.comparing import write_result
-from support.rafting import FIGURES
+from support.rafting import FIGURES, QWEN3_8B
 from support.running import Events, refusal, write_problems
 from unit.training.test_agent import instance
+
+CHAT = SimpleNamespace(style="chat", thinking_marks=None)
 
 
 def set_up(root: Path, **options: Any) -> Setup:
@@ -54,6 +60,7 @@ def test_the_precision_is_that_of_the_main_result(tmp_path: Path) -> None:
 @pytest.fixture
 def without_weights(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("halo_forge.training.raft.preview._plan_student", lambda *_: ("auto", EnginePlan("auto"), []))
+    monkeypatch.setattr("halo_forge.training.raft.preview.described", lambda _: nullcontext())
 
 
 @pytest.mark.usefixtures("without_weights")
@@ -73,11 +80,11 @@ def test_a_resumed_run_tries_its_options_before_the_remaining_cycles(
     setup.paths.cycle(1).root.mkdir()
     setup.paths.cycle(1).figures.touch()
     tried: list[object] = []
-    trainer: Any = SimpleNamespace(listener=ignore, load_tokenizer=object)
+    trainer: Any = SimpleNamespace(listener=ignore, load_tokenizer=lambda: CHAT)
     monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(left, 1))
     monkeypatch.setattr("halo_forge.training.raft.preview._checked_student", lambda *_: EnginePlan("auto"))
-    for notes in ("_training_notes", "_duration_notes"):
-        monkeypatch.setattr(f"halo_forge.training.raft.preview.{notes}", lambda *_: ())
+    monkeypatch.setattr(ModelShape, "of", lambda *_, **__: QWEN3_8B)
+    monkeypatch.setattr("halo_forge.training.raft.preview._with_estimates", lambda *_: None)
     monkeypatch.setattr("halo_forge.training.raft.preview.try_training", lambda *given: tried.append(given[3]))
     preflight(setup, trainer)
     assert tried == [exporter] * trials
@@ -155,7 +162,7 @@ def test_a_dry_run_knows_whether_a_gguf_file_chats(tmp_path: Path, option: dict[
     assert "this model gets completion prompts" in refusal(dry_run_preview, setup)
 
 
-def test_a_dry_run_asks_the_teacher_in_the_style_of_a_gguf_file(
+def test_the_teacher_of_a_base_model_has_its_own_style_unless_one_is_given(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     styles: list[str] = []
@@ -167,12 +174,14 @@ def test_a_dry_run_asks_the_teacher_in_the_style_of_a_gguf_file(
     monkeypatch.setattr("halo_forge.training.raft.preview._plan_engine", plan_engine)
     model = empty_gguf(tmp_path / "m.gguf")
     dry_run_preview(set_up_for(model, tmp_path / "out", teacher=model))
-    assert styles == ["completion"]
+    dry_run_preview(set_up_for(model, tmp_path / "out", teacher=model, prompt_style="completion"))
+    assert styles == ["auto", "completion"]
 
 
 def test_a_dry_run_uses_an_unpacked_gguf_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     setup = set_up_for(empty_gguf(tmp_path / "m.gguf"), tmp_path / "out")
-    monkeypatch.setattr("halo_forge.training.raft.preview.load_tokenizer", lambda *_: SimpleNamespace(style="chat"))
+    monkeypatch.setattr("halo_forge.training.raft.preview.load_tokenizer", lambda *_: CHAT)
+    monkeypatch.setattr("halo_forge.training.estimates.unpacked_path", lambda _: tmp_path)
     monkeypatch.setattr("halo_forge.training.raft.preview._checked_student", lambda *_: EnginePlan("transformers"))
     monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(0, 1))
     planned = dry_run_preview(replace(setup, plan=replace(setup.plan, base=tmp_path)))
@@ -332,13 +341,21 @@ def test_a_fresh_run_is_planned_without_the_thinking_of_the_stored_one(tmp_path:
 
 
 def test_later_tries_take_time(tmp_path: Path) -> None:
-    def minutes(**options: Any) -> list[int]:
+    def seconds(**options: Any) -> int:
         setup = set_up(tmp_path, **options)
         trial = replace(FIGURES, seconds=1, speeds=Speeds(1e6, 100))
-        (note,) = _duration_notes(setup.plan, preview(setup), setup.parts, trial, 1)
-        return [int(number) for number in re.findall(r"\d+", note)]
+        work = expected_work(setup.plan, setup.parts.train, preview(setup), DiskNeeds(1, 1), 8192, thinks=False)
+        expected = estimate(work, QWEN3_8B, Device("cpu", "float32", 1), trial).seconds
+        assert expected is not None
+        return expected.low
 
-    assert minutes(tries=3)[0] > 2 * minutes()[0]
+    assert seconds(tries=3) > 2 * seconds()
+
+
+def test_the_plan_is_one_table_of_phases_in_their_order(tmp_path: Path) -> None:
+    table, _ = full_text(preview(set_up(tmp_path, control="sham", temperature=0))).split("\n\n")
+    titles = [line.partition("  ")[0] for line in table.splitlines()[1:]]
+    assert titles == ["baseline", "cycle 1: samples", "cycle 1: training", "final", "sham: training", "sham"]
 
 
 def test_a_teachers_episodes_are_planned_with_their_cost_limit(tmp_path: Path) -> None:

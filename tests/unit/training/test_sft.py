@@ -7,7 +7,6 @@ import os
 import shutil
 import threading
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -366,9 +365,10 @@ def test_a_model_that_lost_its_record_is_kept_aside_with_its_export(
     paths.root.mkdir()
     for file in (paths.gguf, paths.root / done_marker.NAME):
         file.write_text("old")
-    monkeypatch.setattr(sft, "_tokenizer", lambda *_: SimpleNamespace(text_of=str))
-    monkeypatch.setattr(sft, "read_data", lambda *_: data)
-    for name in ("context_length", "model_bytes", "try_training", "gguf_file"):
+    monkeypatch.setattr(sft, "_read_examples", lambda *_: (None, data))
+    monkeypatch.setattr("halo_forge.training.memory.ModelShape.of", lambda *_, **__: None)
+    monkeypatch.setattr("halo_forge.training.memory.Device.here", lambda: None)
+    for name in ("estimate", "model_bytes", "try_training", "gguf_file"):
         monkeypatch.setattr(sft, name, lambda *_: 9)
     monkeypatch.setattr(Trainer, "train", train)
 

@@ -76,14 +76,11 @@ def test_a_note_says_if_a_training_is_longer_than_its_epochs_or_too_short() -> N
     assert LoraSettings().train_settings(0).length_note(800) is None
 
 
-def test_a_smaller_micro_batch_is_advised_only_if_there_is_one(tmp_path: Path) -> None:
-    job = Job(tmp_path, tmp_path, tmp_path, TrainSettings(batch=6, micro_batch=4))
-    sizes = [job.settings.at_once]
-    while found := re.search(r"--micro-batch (\d+)", memory_advice(job, TRAINING_STAGE)):
-        job = replace(job, settings=replace(job.settings, micro_batch=int(found[1])))
-        sizes.append(job.settings.at_once)
-    assert sizes == [3, 1]
-    assert "--micro-batch" not in memory_advice(Job(tmp_path, tmp_path, tmp_path, TrainSettings()), "merging")
+def test_an_option_for_memory_is_advised_only_where_it_helps(tmp_path: Path) -> None:
+    job = Job(tmp_path, tmp_path, tmp_path, TrainSettings())
+    assert "--max-length or --load-in-4bit" in memory_advice(job, TRAINING_STAGE)
+    assert "4bit" not in memory_advice(replace(job, settings=TrainSettings(load_in_4bit=True)), TRAINING_STAGE)
+    assert "--" not in memory_advice(job, "merging")
 
 
 def test_layers_are_recorded_only_if_they_are_not_the_default() -> None:
@@ -104,13 +101,6 @@ def test_too_few_steps_in_more_than_a_pass() -> None:
 def test_nothing_to_learn_from() -> None:
     with pytest.raises(TrainingError, match="no example to learn from"):
         TrainSettings().planned_steps(0)
-
-
-@pytest.mark.parametrize(
-    ("batch", "most", "at_once"), [(8, 4, 4), (8, 8, 8), (8, 3, 2), (10, 4, 2), (2, 4, 2), (7, 4, 1), (6, 4, 3)]
-)
-def test_a_step_has_the_batch_that_was_asked_for(batch: int, most: int, at_once: int) -> None:
-    assert TrainSettings(batch=batch, micro_batch=most).at_once == at_once
 
 
 def test_the_learning_rate_by_the_width_of_the_model() -> None:

@@ -40,7 +40,16 @@ class TrainingOptions(Options):
     batch_size: Annotated[
         int | None, Option(metavar="N", help="Examples in each optimiser step.", show_default="8")
     ] = None
-    micro_batch: Annotated[int | None, Option(metavar="N", help="Examples per forward pass.", show_default="4")] = None
+    micro_batch: Annotated[
+        int | None, Option(metavar="N", help="At most N examples per forward pass.", show_default="4")
+    ] = None
+    max_length: Annotated[
+        int | None,
+        Option(metavar="N", help="Leave out examples of more than N tokens.", show_default="what fits into memory"),
+    ] = None
+    load_in_4bit: Annotated[
+        bool, Option("--load-in-4bit", help="Hold the frozen weights in 4 bits while training (QLoRA).")
+    ] = False
     rank: Annotated[int | None, Option(metavar="N", help="The rank of the LoRA adapter.", show_default="16")] = None
     layers: Annotated[
         str | None,
@@ -138,7 +147,16 @@ class RaftOptions(CycleOptions, TrainingOptions, AllGroups):
     stopped or killed.
     """
 
-    COMMON: ClassVar[tuple[str, ...]] = ("model", "prompts", "cycles", "teacher", "max_tokens", "output", "export")
+    COMMON: ClassVar[tuple[str, ...]] = (
+        "model",
+        "prompts",
+        "cycles",
+        "teacher",
+        "max_tokens",
+        "output",
+        "export",
+        "dry_run",
+    )
     LEFT_OUT = NOT_FOR_RAFT
 
     model: Model = None
@@ -166,6 +184,7 @@ class RaftOptions(CycleOptions, TrainingOptions, AllGroups):
     feedback: Annotated[Literal["errors", "full"] | None, Option(hidden=True)] = None
     seed: Seed = None
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "models/raft")] = None
+    dry_run: options.DryRun = False
 
 
 class FullOptions(RaftOptions):
@@ -209,7 +228,6 @@ class FullOptions(RaftOptions):
     )
 
     prompts: Annotated[str, options.PROMPTS] = "demo"
-    dry_run: options.DryRun = False
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "results/full-MODEL-SET")] = None
     train_prompts: Annotated[
         str | None,
@@ -253,7 +271,18 @@ class SftOptions(TrainingOptions):
     (docs/reference/sft.md). models/sft then means the merged model.
     """
 
-    COMMON = ("model", "data", "output", "prompt_style", "seed", "as_json", "hardware_metrics", "fresh")
+    COMMON = (
+        "model",
+        "data",
+        "output",
+        "prompt_style",
+        "thinking",
+        "seed",
+        "dry_run",
+        "as_json",
+        "hardware_metrics",
+        "fresh",
+    )
 
     model: Model = None
     data: Annotated[
@@ -268,7 +297,12 @@ class SftOptions(TrainingOptions):
     answer_columns: Annotated[str | None, Option(metavar="A,B", help="The columns of the answer.")] = None
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "models/sft")] = None
     prompt_style: options.Style = "auto"
+    thinking: Annotated[
+        Literal["on", "off"] | None,
+        Option(help="Train with the chat template's thinking on or off.", show_default="the model's"),
+    ] = None
     seed: Seed = None
+    dry_run: options.DryRun = False
     as_json: options.AsJson = False
     verbose: options.Verbose = False
     hardware_metrics: options.HardwareMetrics = True

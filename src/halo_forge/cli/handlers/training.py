@@ -27,7 +27,7 @@ def run_raft(options: RaftOptions) -> None:
     """Run `benchmark full` or `raft train`."""
     spec_type = FullSpec if isinstance(options, FullOptions) else RaftSpec
     spec = spec_type(**_settings(options, spec_type.model_fields))
-    if isinstance(options, FullOptions) and options.dry_run:
+    if options.dry_run:
         print_plan(with_progress(dry_run, spec), as_json=options.as_json)
         return
     result = with_progress(execute, spec)
@@ -46,6 +46,9 @@ def run_raft(options: RaftOptions) -> None:
 
 def run_sft(options: SftOptions) -> None:
     spec = SftSpec(**_settings(options, SftSpec.model_fields))
+    if options.dry_run:
+        print_plan(with_progress(sft.dry_run, spec), as_json=options.as_json)
+        return
     result = with_progress(sft.execute, spec)
     console = print_json(result.summary) if options.as_json else out()
     console.print(f"model    {result.model}", soft_wrap=True)

@@ -138,6 +138,13 @@ def choose_device() -> str:
     return "cuda"
 
 
+def has_fast_bfloat16(device: str) -> bool:
+    if device == "cpu":
+        capabilities = getattr(torch.cpu, "get_capabilities", None)  # missing in older versions of torch
+        return capabilities is not None and bool(capabilities().get("avx512_bf16", False))
+    return bool(torch.cuda.is_bf16_supported(including_emulation=False))
+
+
 def placement_on(device: str) -> Placement:
     """The `Placement` of a model that is on one device of torch as a whole."""
     return Placement() if device == "cpu" else Placement(f"{device} ({torch.cuda.get_device_properties(0).name})")
@@ -169,9 +176,14 @@ def takes_images(config: Any) -> bool:
     return getattr(config, "vision_config", None) is not None
 
 
-def count_parameters(weights: Checkpoint, config: Any) -> int:
+def empty_model(weights: Checkpoint, config: Any) -> Any:
+    """The model's layers with their shapes. No weights are read or allocated."""
     with _as_model_error(weights.base), torch.device("meta"):
-        return int(_model_class(config).from_config(config).num_parameters())
+        return _model_class(config).from_config(config)
+
+
+def count_parameters(weights: Checkpoint, config: Any) -> int:
+    return int(empty_model(weights, config).num_parameters())
 
 
 def float32_bytes(weights: Checkpoint, config: Any) -> float:
@@ -194,10 +206,11 @@ def _model_class(config: Any) -> Any:
     return transformers.AutoModelForImageTextToText
 
 
-def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool = False) -> Any:
+def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool = False, in_4_bits: bool = False) -> Any:
     """Load the model and merge its adapters into it.
 
-    Quantised weights are converted to `dtype`, unless `keep_quantized` is set and there is no adapter.
+    Quantised weights are converted to `dtype`, unless `keep_quantized` is set and there is no adapter. With
+    `in_4_bits`, the linear layers are quantised as in QLoRA.
     """
     transformers.logging.set_verbosity_error()  # the warnings that matter are checked below and raised as errors
     transformers.logging.disable_progress_bar()
@@ -206,7 +219,9 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
     config = read_config(weights)
     is_quantized = quantization_of(config) is not None
     dequantizes_on_load = is_quantized and _dequantizes_on_load(config)
-    stays_quantized = is_quantized and keep_quantized and not weights.adapters
+    if in_4_bits:
+        check_4_bits(weights, config)
+    stays_quantized = in_4_bits or (is_quantized and keep_quantized and not weights.adapters)
     with _as_model_error(weights.path):
         if is_quantized and not stays_quantized:
             arguments = _dequantize_arguments(weights, config, dequantizes_on_load)
@@ -216,6 +231,13 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
             arguments = {}
         if not is_quantized:
             arguments["use_kernels"] = False  # transformers would download kernels for the device from the hub
+        if in_4_bits:
+            arguments["quantization_config"] = transformers.BitsAndBytesConfig(
+                load_in_4bit=True,
+                bnb_4bit_quant_type="nf4",
+                bnb_4bit_use_double_quant=True,
+                bnb_4bit_compute_dtype=target_dtype,
+            )
         model, loading_info = _model_class(config).from_pretrained(
             weights.base,
             # adapters are merged in the wider type, so that the weights are rounded only once
@@ -234,6 +256,16 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
             f"{weights.base}: {len(missing)} tensors are missing ({missing[0]}, …); copy the directory again"
         )
     return model
+
+
+def check_4_bits(weights: Checkpoint, config: Any) -> None:
+    """Raise `ModelError` unless bitsandbytes can quantise these weights while they are loaded."""
+    if find_spec(_BITSANDBYTES) is None:
+        raise ModelError(f"--load-in-4bit needs {_BITSANDBYTES}; run: {pip_install(_BITSANDBYTES)}")
+    if weights.adapters:
+        raise ModelError(f"--load-in-4bit: {weights.path} is an adapter; give a model with merged weights")
+    if (method := quantization_of(config)) is not None:
+        raise ModelError(f"--load-in-4bit: the model has {method} weights; give the model that they were made from")
 
 
 def cast(model: Any, dtype: Any) -> Any:

@@ -192,7 +192,7 @@ def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_f
         return Dropped.NOT_JUDGED
     if export_format == "sft" and not verdict.passed:
         return "failed"
-    if verdict.passed and copies_shown_tests(problem, sample.text):
+    if verdict.passed and copies_shown_tests(problem, sample):
         return Dropped.LOOKS_UP_TESTS
     if sample.episode is not None:
         if export_format != "sft":  # DPO and KTO would put the output of its commands into the loss

@@ -41,6 +41,7 @@ from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
 from halo_forge.store.files import is_special_file
 from halo_forge.store.ownership import check_movable, declare
+from halo_forge.training.continuations import failing
 from halo_forge.training.done_marker import refuse_if_locked
 from halo_forge.training.enums import Control, Keep, KeepMerged, References
 from halo_forge.training.examples import load_tokenizer
@@ -328,7 +329,8 @@ def _run_cycles(
         problems = training_set.only(plan.train)
         return [] if spec.is_agent else passing_references(problems, tokenizer(), spec, listener, cancel)
 
-    cycles = Cycles(plan, paths, runner, trainer, train_by_id, tokenizer, KeepMerged(spec.keep_merged), references)
+    merged, judged = KeepMerged(spec.keep_merged), partial(failing, training_set.only(plan.train), spec, cancel)
+    cycles = Cycles(plan, paths, runner, trainer, train_by_id, tokenizer, merged, references, judged)
     try:
         return run(cycles, resume_count)
     except PhaseFailed as failed:

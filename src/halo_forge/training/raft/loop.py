@@ -24,14 +24,23 @@ from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.inputs import id_file
+from halo_forge.runs.resume import started_run
 from halo_forge.store import RunFiles, files
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker
-from halo_forge.training.conversations import Encoded, Unlearnable, remark_lines
+from halo_forge.training.continuations import as_continuation
+from halo_forge.training.conversations import Encoded, Remark, Unlearnable, remark_lines
 from halo_forge.training.enums import KeepMerged, References
 from halo_forge.training.episodes import encode_episode
-from halo_forge.training.examples import Example, context_length, from_teacher, to_example, write_examples
+from halo_forge.training.examples import (
+    Example,
+    context_length,
+    from_teacher,
+    split_thinking,
+    to_example,
+    write_examples,
+)
 from halo_forge.training.further_tests import further_tests
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
 from halo_forge.training.merged import drop_merged_weights
@@ -50,7 +59,7 @@ from halo_forge.training.select import (
     with_references,
 )
 from halo_forge.training.summary import all_tries, measurements, record_groups, summary
-from halo_forge.types import JSONObject, Problem
+from halo_forge.types import JSONObject, Problem, PromptStyle, Sample
 from halo_forge.types.events import Note, Phase
 from halo_forge.version import __version__
 
@@ -66,6 +75,7 @@ class Cycles:
         load_tokenizer: loads the prompt encoder of the trained model, which takes a while.
         merged: which models keep their merged weights.
         references: judges the reference solutions once, and returns those that can be learned.
+        failing: judges some answers, and returns the keys of those that fail.
     """
 
     plan: Plan
@@ -76,6 +86,7 @@ class Cycles:
     load_tokenizer: Callable[[], PromptTokenizer]
     merged: KeepMerged = KeepMerged.ALL
     references: Callable[[], Sequence[TrainingCandidate]] = tuple
+    failing: Callable[[Sequence[Sample]], Collection[tuple[str, int]]] = lambda answers: ()
 
     def train(self, number: int) -> None:
         """Select samples and train the model of cycle `number`, unless that is done. Call `draw` first."""
@@ -100,9 +111,12 @@ class Cycles:
             return normalised_program(self._problem(candidate), candidate.sample)
 
         def unfit(candidate: TrainingCandidate) -> Dropped | None:
+            if self._needs_rewriting(candidate) and candidate.sample.key in broken:
+                return Dropped.NO_CONTINUATION
             return Dropped.LOOKS_UP_TESTS if self._looks_up_tests(candidate) else self._why_unlearnable(candidate)
 
         candidates = self.candidates(number)
+        broken = self._broken_by_rewriting(candidates)
         selection = select(candidates, program, rules, unfit)
         if rules.references is References.NONE:
             return selection
@@ -110,10 +124,29 @@ class Cycles:
         added = [c for c in self.references() if c.sample.problem_id in wanted and self._why_unlearnable(c) is None]
         return with_references(selection, added, rules.seed)
 
+    def _needs_rewriting(self, candidate: TrainingCandidate) -> bool:
+        return self._source(candidate) == "teacher" and self._only_teacher_chats
+
+    @cached_property
+    def _only_teacher_chats(self) -> bool:
+        style = started_run(RunFiles.of(self.paths.cycle(1).samples)).get("model", {}).get("prompt_style")
+        return style == PromptStyle.CHAT and self.load_tokenizer().style is PromptStyle.COMPLETION
+
+    def _broken_by_rewriting(self, candidates: Sequence[TrainingCandidate]) -> Collection[tuple[str, int]]:
+        """The keys of the teacher's right answers that fail as continuations. Only changed programs are judged."""
+        changed = []
+        for candidate in candidates:
+            if candidate.verdict.passed and self._needs_rewriting(candidate):
+                problem = self._problem(candidate)
+                answer = as_continuation(problem, candidate.sample, self.load_tokenizer())
+                if answer and normalised_program(problem, answer) != normalised_program(problem, candidate.sample):
+                    changed.append(answer)
+        return self.failing(changed) if changed else ()
+
     def _looks_up_tests(self, candidate: TrainingCandidate) -> bool:
         if self.plan.is_of_earlier_release:
             return False
-        return copies_shown_tests(self._problem(candidate), candidate.sample.text)
+        return copies_shown_tests(self._problem(candidate), candidate.sample)
 
     def _unsolved(self, candidates: Sequence[TrainingCandidate]) -> set[str]:
         solved = {c.sample.problem_id for c in candidates if c.verdict.passed and not self._looks_up_tests(c)}
@@ -185,29 +218,43 @@ class Cycles:
     def run_sham(self, chosen: int) -> None:
         """Train the sham model: like cycle `chosen`, but on random samples of cycle 1, whatever their verdicts.
 
-        These are the base model's samples, or the teacher's. The number of samples and the settings are those of the
-        chosen cycle. Limits: if cycle 1 has fewer complete answers, all of them are used.
+        These are the base model's samples, or the teacher's. It gets as many samples as the chosen cycle has learned,
+        and as many steps as its model has had in all.
         """
         cycle_paths = self.paths.sham
         if _is_usable(cycle_paths):
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
         self.trainer.listener(Phase("sham: training on samples that were kept at random"))
-        record = json.loads(self.paths.cycle(chosen).record.read_bytes())
+        numbers = range(1 if self.plan.go_on else chosen, chosen + 1)
+        records = [json.loads(self.paths.cycle(number).record.read_bytes()) for number in numbers]
         if not _kept_count(cycle_paths):
-            count = record["selection"]["kept"]
-            selection = select_randomly(self._unbiased_candidates(), count, self.plan.rules.seed, self._why_unlearnable)
-            if not selection.kept:
-                raise TrainingError("cycle 1 has no complete answer that the sham could learn; leave out --control")
-            self._write_selection(cycle_paths, selection)
+            self._write_selection(cycle_paths, self._select_for_sham(records[-1]))
 
-        settings = record["settings"]["training"]
+        settings = records[-1]["settings"]["training"]
         settings["micro_batch"] = self.plan.training.micro_batch
+        settings["exact_steps"] = sum(record["training"]["steps"] for record in records)
         try:
             self._train(cycle_paths, _SHAM_CYCLE, self.plan.base, TrainSettings.from_json(settings))
         except TrainingError as error:  # its advice may name an option that can no longer change
             advice = "only --micro-batch can still change, so you may have to leave out --control"
             raise TrainingError(f"the sham was not trained ({error}); {advice}") from error
+
+    def _select_for_sham(self, record: JSONObject) -> TrainingSelection:
+        """Random samples, as many as the cycle of this `record` has learned, and under the same bound on length."""
+        left_out = record["training"].get("examples_left_out", 0)
+        bound = record["training"]["longest_example"] if left_out else record["settings"]["training"].get("max_length")
+
+        def unfit(candidate: TrainingCandidate) -> Dropped | None:
+            if (reason := self._why_unlearnable(candidate)) is not None:
+                return reason
+            return Dropped.TOO_LONG if bound and self._encode(candidate).longest > bound else None
+
+        count = max(1, record["selection"]["kept"] - left_out)
+        selection = select_randomly(self._unbiased_candidates(), count, self.plan.rules.seed, unfit)
+        if not selection.kept:
+            raise TrainingError("cycle 1 has no complete answer that the sham could learn; leave out --control")
+        return selection
 
     def _unbiased_candidates(self) -> list[TrainingCandidate]:
         """The first round of cycle 1. Later rounds and tries depend on verdicts, which the sham must not know."""
@@ -251,8 +298,15 @@ class Cycles:
     def _encode(self, candidate: TrainingCandidate) -> Encoded:
         sample, tokenizer = candidate.sample, self.load_tokenizer()
         if sample.episode is None:
-            convert = to_example if self._source(candidate) == "own" else from_teacher
-            return Encoded([convert(tokenizer, self._problem(candidate), sample, candidate.cycle)])
+            problem = self._problem(candidate)
+            if self._source(candidate) == "own":
+                return Encoded([to_example(tokenizer, problem, sample, candidate.cycle)])
+            answer = as_continuation(problem, sample, tokenizer) if self._needs_rewriting(candidate) else sample
+            if answer is None:
+                raise Unlearnable("the program does not continue the student's prompt")
+            loses_thinking = bool(split_thinking(sample)[0]) and tokenizer.thinking_marks is None
+            remarks = Counter({Remark.THINKING: int(loses_thinking)})
+            return Encoded([from_teacher(tokenizer, problem, answer, candidate.cycle)], remarks)
         encoded = encode_episode(tokenizer, sample.episode, f"problem '{sample.problem_id}'")
         with_origin = partial(replace, problem_id=sample.problem_id, cycle=candidate.cycle, index=sample.index)
         return Encoded([with_origin(example) for example in encoded.examples], encoded.remarks)
@@ -264,7 +318,7 @@ class Cycles:
         try:
             encoded = self._encode(candidate)
         except (Unlearnable, TemplateRefused):
-            return Dropped.UNLEARNABLE
+            return Dropped.NO_CONTINUATION if self._needs_rewriting(candidate) else Dropped.UNLEARNABLE
         if not encoded.examples:  # all its replies were format errors
             return Dropped.CUT_OFF
         return Dropped.TOO_LONG if encoded.longest > self._context_length else None
@@ -290,6 +344,8 @@ class Cycles:
         }
         if later_tries := sum(bool(kept.history) for kept in selection.kept):
             record["repaired"] = later_tries
+        if repeats := len(selection.kept) - len({(c.sample.key, c.cycle, len(c.history)) for c in selection.kept}):
+            record["repeats"] = repeats
         if notes := remark_lines(encoded.remarks):
             record["notes"] = notes
         files.atomic_write(cycle_paths.selection, [encode_document(record)])

@@ -1,7 +1,4 @@
-"""Checks a RAFT run before it starts, and builds its plan: the sampling phases, and the precision of the test.
-
-Limits: the duration is estimated from the trial, which a dry run does not make.
-"""
+"""Checks a RAFT run before it starts, and builds its plan: the phases, their cost, and the precision of the test."""
 
 from __future__ import annotations
 
@@ -11,58 +8,53 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import Path
-from statistics import fmean
 from typing import Any
 
-from halo_forge._util.text import format_bytes
-from halo_forge.errors import ModelError, UserError, pluralise
+from halo_forge.errors import ModelError, UserError
 from halo_forge.models import gguf
-from halo_forge.models.base import SamplingSettings
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, ModelSource, as_model_name, find_model, open_engine
-from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.dry_run import with_downloads, with_unjudgeable_warning
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import plan_episodes
 from halo_forge.runs.inputs import MIN_ANSWER_TOKENS
-from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, Workload, engine_request, estimated_tokens
+from halo_forge.runs.planning import Workload, engine_request
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.runs.spec import RunSettings, RunSpec
-from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import RunFiles
 from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.training.done_marker import is_complete
-from halo_forge.training.enums import KeepMerged, References
-from halo_forge.training.examples import context_length, load_tokenizer
+from halo_forge.training.enums import KeepMerged
+from halo_forge.training.estimates import described, estimate, unknown_note
+from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.further_tests import further_tests, why_not_greedy
 from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.job import TrainFigures
+from halo_forge.training.memory import Device, ModelShape
 from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.phases import Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.agent import check_tool_calling, solver_of, student_sampling
 from halo_forge.training.raft.loop import is_drawn
-from halo_forge.training.resources import DiskNeeds, model_bytes, training_memory
+from halo_forge.training.raft.work import TEACHER_PHASE, expected_work, planned_training
+from halo_forge.training.resources import DiskNeeds, model_bytes
 from halo_forge.training.resume import trained_cycles, with_outdated_samples
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
-from halo_forge.training.teacher import for_teacher, teacher_errors
-from halo_forge.training.trial import check_enough_steps, most_examples, try_training
+from halo_forge.training.teacher import Teacher, asked_with, for_teacher, teacher_errors
+from halo_forge.training.thinking_notes import teacher_notes
+from halo_forge.training.trial import check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import waiting
-from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
+from halo_forge.types.plan import Download, DryRun, EnginePlan, PlannedTraining, Precision, RunPlan, TrainingPlan
 from halo_forge.types.problem import is_greedy
-from halo_forge.verifiers import feedback
 
 _UNKNOWN_ENGINE = EnginePlan("auto")
-_TEACHER_PHASE = "cycle 1: the teacher's samples"
-_USED_SHARES = (0.2, 0.8)  # of `_usual_answer`, and of the samples that selection may keep, in a short and a long run
-_USUAL_THINKING = 3072  # tokens; about the median of current models on single functions
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +83,12 @@ class Setup:
         has_sham = self.plan.control is not None and is_complete(self.paths.sham.root)
         return [*finished, self.paths.sham] if has_sham and len(finished) == self.plan.cycles else finished
 
+    @property
+    def unpaid_teacher(self) -> Teacher | None:
+        """The teacher, unless it has written all its samples."""
+        is_needed = self.spec.fresh or not _is_sampled(self.paths.cycle(1).samples, self.plan, self.paths)
+        return self.plan.teacher if is_needed else None
+
     def checked_disk(self) -> DiskNeeds:
         """What the unfinished trainings will write. Raises `UserError` if there is no room, or no way to export."""
         plan, paths, finished = self.plan, self.paths, self.finished_trainings()
@@ -106,11 +104,14 @@ class Setup:
         return disk
 
 
-def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: EnginePlan = _UNKNOWN_ENGINE) -> DryRun:
-    """The plan of all sampling phases. Stored samples are ignored with ``--fresh``, or if their model is untrained."""
+def preview(
+    setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: EnginePlan = _UNKNOWN_ENGINE, *, thinks: bool = False
+) -> DryRun:
+    """The plan of all phases. Stored samples are ignored with ``--fresh``, or if their model is untrained."""
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
-    if fresh and plan.greedy_test is None and not plan.settings.is_agent:  # the stored model may have thought
-        plan = replace(plan, greedy_test=True)
+    is_new = fresh or not (plan.is_of_earlier_release or any(map(Path.exists, paths.base_results(plan))))
+    if is_new and plan.greedy_test is None and not plan.settings.is_agent:  # no baseline shows yet whether it thinks
+        plan = replace(plan, greedy_test=not thinks)
     cycles, finished = paths.cycles(plan.cycles), setup.finished_trainings()
     outdated = [cycle.samples for cycle in with_outdated_samples(cycles)]
 
@@ -127,7 +128,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
             run = replace(run, samples=run.generated, prompt_tokens=0, completion_tokens=0, disk_bytes=0)
             run = replace(run, cost=run.cost and 0.0)
         run = with_unjudgeable_warning(with_typical_usage(run, workload), problems)
-        if title != _TEACHER_PHASE:  # how many episodes the student plays at once is known only when it is loaded
+        if title != TEACHER_PHASE:  # how many episodes the student plays at once is known only when it is loaded
             return run
         if agent is not None and run.generated < run.samples:
             run = replace(run, episodes=plan_episodes(spec, agent, None, run.samples - run.generated))
@@ -143,7 +144,7 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
         for number, cycle in enumerate(cycles, start=1):
             if number == 1 and plan.teacher is not None:
                 teacher_settings = plan.teacher.settings.given() | {"samples": plan.drawn.samples}
-                yield phase(_TEACHER_PHASE, cycle.samples, parts.train, teacher, **teacher_settings)
+                yield phase(TEACHER_PHASE, cycle.samples, parts.train, teacher, **teacher_settings)
             else:
                 yield phase(f"cycle {number}: samples", cycle.samples, parts.train, student, **train_settings)
             yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **test_settings | ONE_TRY)
@@ -157,7 +158,18 @@ def preview(setup: Setup, student: EnginePlan = _UNKNOWN_ENGINE, teacher: Engine
                 yield phase(f"{name}: {test.title}", test.result(name), problems, student, **settings)
 
     precision = _precision(plan, paths, _fitting("baseline", parts.test, student.context))
-    return DryRun(tuple(run for run in phases() if run.problems), precision)
+    training = TrainingPlan(tuple(_unfinished_trainings(setup)))
+    return DryRun(tuple(run for run in phases() if run.problems), precision, training=training)
+
+
+def _unfinished_trainings(setup: Setup) -> Iterator[PlannedTraining]:
+    plan, paths, finished = setup.plan, setup.paths, setup.finished_trainings()
+    for number, cycle in enumerate(paths.cycles(plan.cycles), start=1):
+        after = TEACHER_PHASE if number == 1 and plan.teacher is not None else f"cycle {number}: samples"
+        if cycle not in finished:
+            yield planned_training(plan, setup.parts.train, f"cycle {number}", number, after)
+    if plan.control is not None and paths.sham not in finished:
+        yield planned_training(plan, setup.parts.train, "sham", plan.cycles, "final")
 
 
 def _fitting(title: str, problems: Sequence[Problem], context: int | None) -> Sequence[Problem]:
@@ -242,91 +254,56 @@ def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRu
     """The `preview` with engines and downloads, after the checks that need no loaded model."""
     plan, paths, parts = setup.plan, setup.paths, setup.parts
     style, student, downloads = _plan_student(setup)
-    has_weights = not downloads and plan.base.exists()
-    teacher = _UNKNOWN_ENGINE
-    if plan.teacher is not None and (setup.spec.fresh or not _is_sampled(paths.cycle(1).samples, plan, paths)):
-        settings = plan.teacher.settings.model_copy(update={"prompt_style": style})
-        with teacher_errors(ModelError, "--teacher, asked with the student's prompts"):
-            teacher_source = find_model(plan.teacher.model, settings.engine)
-            teacher, missing = _plan_engine(plan, teacher_source, settings, parts.train)
+    teacher_engine = _UNKNOWN_ENGINE
+    if (teacher := setup.unpaid_teacher) is not None:
+        style = teacher.prompt_style(style, None if setup.spec.fresh else paths.cycle(1).samples)
+        settings = teacher.settings.model_copy(update={"prompt_style": style})
+        with teacher_errors(ModelError, asked_with(style)):
+            teacher_source = find_model(teacher.model, settings.engine)
+            teacher_engine, missing = _plan_engine(plan, teacher_source, settings, parts.train)
         downloads += missing
     setup.check_steps()
-    unknown = f"memory and disk space are not known until {setup.source.name} is here as safetensors"
-    notes = _training_notes(plan, parts, setup.checked_disk()) if has_weights else (unknown,)
-    planned = preview(setup, student, teacher)
+
+    with described(setup.source) as base:
+        if base is None:
+            planned = replace(preview(setup, student, teacher_engine), notes=(unknown_note(setup.source),))
+        else:
+            setup = replace(setup, plan=replace(plan, base=base))
+            tokenizer = load_tokenizer(base, student_sampling(plan))
+            planned = preview(setup, student, teacher_engine, thinks=tokenizer.thinking_marks is not None)
+            if (disk := setup.checked_disk()).trainings:
+                shape = ModelShape.of(base, in_4_bits=plan.training.load_in_4bit)
+                planned = _with_estimates(setup, planned, tokenizer, shape, disk)
     first, *later = planned.runs
-    return replace(planned, runs=(with_downloads(first, [*downloads, *for_judging]), *later), notes=notes)
+    return replace(planned, runs=(with_downloads(first, [*downloads, *for_judging]), *later))
 
 
 def preflight(setup: Setup, trainer: Trainer) -> DryRun:
-    """Check now whatever could otherwise fail only after the sampling. Returns the `preview`, with its notes."""
-    plan, parts = setup.plan, setup.parts
+    """Check now whatever could otherwise fail only after the sampling. Returns the `preview`, with its estimates."""
+    plan = setup.plan
     assert trainer.load_tokenizer is not None
     with waiting(trainer.listener, "checking the model"):
         disk = setup.checked_disk()
         if not disk.trainings:
             return preview(setup)
-        planned = preview(setup, _checked_student(setup, trainer.load_tokenizer))
+        engine, tokenizer = _checked_student(setup, trainer.load_tokenizer), trainer.load_tokenizer()
+        planned = preview(setup, engine, thinks=tokenizer.thinking_marks is not None)
         setup.check_steps()
-        notes = _training_notes(plan, parts, disk)
+        shape = ModelShape.of(plan.base, in_4_bits=plan.training.load_in_4bit)
 
     trial = try_training(trainer, plan.base, plan.training, setup.exporter, setup.paths.root, disk)
-    return replace(planned, notes=notes + _duration_notes(plan, planned, parts, trial, disk.trainings))
+    return _with_estimates(setup, planned, tokenizer, shape, disk, trial)
 
 
-def _training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]:
-    """The memory and the disk space that the unfinished trainings need."""
-    if not disk.trainings:
-        return ()
-    length, at_once = _long_example(plan, parts.train), plan.training.shared_by(plan.processes).at_once
-    bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
-    models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))
-    option = " with --keep-merged chosen" if disk.keep is KeepMerged.CHOSEN else ""
-    episodes = "; a whole episode may be longer" if plan.settings.is_agent else "; longer ones need more"
-    return (
-        f"training needs about {bfloat16} of memory in bfloat16, or {float32} in float32, for "
-        f"{pluralise(at_once, 'example')} of {length:,} tokens at once{episodes}",
-        f"the disk also gets {models}, which take{'s' if disk.trainings == 1 else ''} about {size}{option}",
-    )
-
-
-def _usual_answer(problems: Sequence[Problem], sampling: SamplingSettings) -> int:
-    """The tokens of a fairly long answer. Few reach a high limit."""
-    thinks = sampling.thinking or sampling.think_budget or sampling.reasoning_effort or sampling.reuses_prompts
-    return min(longest_answer(problems, sampling), USUAL_ANSWER_TOKENS + (_USUAL_THINKING if thinks else 0))
-
-
-def _long_example(plan: Plan, problems: Sequence[Problem]) -> int:
-    """The tokens of the longest prompt with a `_usual_answer`. A later try includes the earlier ones, with feedback."""
-    sampling, tries = student_sampling(plan), plan.settings.max_tries
-    answer = _usual_answer(problems, sampling)
-    if plan.teacher is not None:
-        answer = max(answer, _usual_answer(problems, plan.teacher.settings.sampling_settings()))
-    if plan.rules.references is not References.NONE:  # --max-tokens does not limit those
-        answer = max(answer, *(estimated_tokens(problem.reference_program or "") for problem in problems))
-    prompt_bytes = longest_prompt(problems, sampling) + (tries - 1) * feedback.MAX_BYTES
-    return min(TEMPLATE_TOKENS + prompt_bytes // BYTES_PER_TOKEN + tries * answer, context_length(plan.base))
-
-
-def _duration_notes(plan: Plan, planned: DryRun, parts: Split, trial: TrainFigures, trainings: int) -> tuple[str, ...]:
-    """How long the run may take. That mostly depends on the answers' length and on how many pass, so it is a range."""
-    if trial.speeds is None or plan.settings.is_agent:  # an agent's time goes into its commands
-        return ()
-    sampling = student_sampling(plan)
-    runs = [run for run in planned.runs if run.title != _TEACHER_PHASE and run.completion_tokens]
-    prompt = fmean(longest_prompt([problem], sampling) for problem in parts.train) / BYTES_PER_TOKEN + TEMPLATE_TOKENS
-
-    # The trial has loaded, checked and saved a model. A phase of sampling does about half of that.
-    fixed_s = trial.seconds * (trainings + len(runs) / 2)
-    fixed_s += sum(run.problems for run in runs) * prompt / (2 * trial.speeds.training)  # no backward pass
-
-    bounds = []
-    for share in _USED_SHARES:
-        answer = share * fmean(_usual_answer([problem], sampling) for problem in parts.train)
-        generated = answer * sum((run.samples - run.generated) * run.tries for run in runs)
-        examples = math.ceil(share * most_examples(plan, parts.train))
-        trained = trainings * plan.training.total_steps(examples) * plan.training.batch * (prompt + answer)
-        seconds = fixed_s + generated / trial.speeds.generating + trained / (trial.speeds.training * plan.processes)
-        bounds.append(seconds / 60)
-    left_out = "judging" if plan.teacher is None else "judging and the teacher"
-    return (f"about {int(bounds[0]):,} to {math.ceil(bounds[1]):,} minutes at the trial's speed, without {left_out}",)
+def _with_estimates(
+    setup: Setup,
+    planned: DryRun,
+    tokenizer: PromptTokenizer,
+    shape: ModelShape,
+    disk: DiskNeeds,
+    trial: TrainFigures | None = None,
+) -> DryRun:
+    thinks, teacher = tokenizer.thinking_marks is not None, setup.unpaid_teacher
+    work = expected_work(setup.plan, setup.parts.train, planned, disk, shape.context, thinks=thinks)
+    notes = () if teacher is None else tuple(teacher_notes(tokenizer, teacher))
+    return replace(planned, notes=notes, training=estimate(work, shape, Device.here(), trial))

@@ -2,8 +2,8 @@
 
 Training has its own process, so that all its memory is released and a driver crash does not affect the run. On several
 GPUs, ``accelerate launch -m`` starts several processes. Standard output carries JSON lines: ``{"step": …}`` for each
-optimiser step, ``{"stage": …}`` when a long stage starts, ``{"note": …}`` for the user, and ``{"failed": …}``
-or ``{"out_of_memory": …}`` after an error. Everything else goes to standard error.
+optimiser step, ``{"attempt": …}`` before each micro-batch, ``{"stage": …}`` when a long stage starts, ``{"note": …}``
+for the user, and ``{"failed": …}`` or ``{"out_of_memory": …}`` after an error. Everything else goes to standard error.
 """
 
 from __future__ import annotations

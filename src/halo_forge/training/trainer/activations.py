@@ -10,19 +10,17 @@ from typing import Any
 import peft
 import torch
 
-from halo_forge.training.resources import OPTIMISER_COPIES, loss_bytes
+from halo_forge.training.memory import USABLE_MEMORY_SHARE, loss_bytes
+from halo_forge.training.resources import OPTIMISER_COPIES
 
 _MEASURED_TOKENS = 64  # linear attention works on chunks of this length
-_USABLE_MEMORY_SHARE = 0.5  # the rest of the free memory is for the backward pass, and for fragmentation
 
 
-def needs_checkpointing(model: Any, sequences: int, length: int, free_bytes: int) -> bool:
+def needs_checkpointing(model: Any, sequences: float, length: int, free_bytes: int) -> bool:
     """Whether the activations of a batch of this shape would not fit into memory without checkpointing."""
-    if not model.supports_gradient_checkpointing:
-        return False
     config = model.config.get_text_config()
     needed = OPTIMISER_COPIES * sum(weights.nbytes for weights in model.parameters() if weights.requires_grad)
-    needed += loss_bytes(sequences * length, config.vocab_size)
+    needed += loss_bytes(sequences * length, config.vocab_size, model.device.type)
     has_dropout = getattr(config, "attention_dropout", 0) or getattr(config, "attn_pdrop", 0)
     # Attention saves two float32 matrices per head unless it is fused. The CPU's fused kernel has no dropout.
     if config._attn_implementation == "eager" or (has_dropout and model.device.type == "cpu"):
@@ -32,11 +30,11 @@ def needs_checkpointing(model: Any, sequences: int, length: int, free_bytes: int
     copies = sum(
         layer.get_param().nbytes for layer in model.modules() if isinstance(layer, peft.tuners.lora.ParamWrapper)
     )
-    if needed + copies > _USABLE_MEMORY_SHARE * free_bytes:
+    if needed + copies > USABLE_MEMORY_SHARE * free_bytes:
         return True
     tokens = min(length, _MEASURED_TOKENS)
     per_token = max(0, _saved_tensor_bytes(model, tokens) - copies) / tokens
-    return bool(needed + copies + sequences * length * per_token > _USABLE_MEMORY_SHARE * free_bytes)
+    return bool(needed + copies + sequences * length * per_token > USABLE_MEMORY_SHARE * free_bytes)
 
 
 def _saved_tensor_bytes(model: Any, tokens: int) -> int:

@@ -35,13 +35,29 @@ def checked_examples(examples: Sequence[Example]) -> list[Example]:
 def weight_change_norms(model: Any) -> tuple[float, float]:
     """Norm of the adapter's changes, absolute and relative to the norm of the weights that they change."""
     delta_squared = weight_squared = 0.0
+    for weights, update in _updates(model):
+        delta_squared += _squared_norm(update)
+        weight_squared += _squared_norm(weights)
+    relative = math.sqrt(delta_squared / weight_squared) if weight_squared else 0.0
+    return math.sqrt(delta_squared), relative
+
+
+def update_kept(model: Any, dtype: Any) -> float:
+    """The share of the adapter's update that is left when the merged weights are rounded to `dtype`."""
+    kept = whole = 0.0
+    for weights, update in _updates(model):
+        kept += float((update * ((weights + update).to(dtype).float() - weights.to(dtype).float())).sum())
+        whole += _squared_norm(update)
+    return kept / whole if whole else 1.0
+
+
+def _updates(model: Any) -> Iterator[tuple[Any, Any]]:
+    """Each adapted tensor, and what the adapter adds to it."""
     for module in model.modules():
         if isinstance(module, peft.tuners.lora.LoraLayer) and "default" in module.lora_A:
             is_parameter = isinstance(module, peft.tuners.lora.ParamWrapper)
-            delta_squared += _squared_norm(module.get_delta_weight("default"))
-            weight_squared += _squared_norm(module.get_param() if is_parameter else module.get_base_layer().weight)
-    relative = math.sqrt(delta_squared / weight_squared) if weight_squared else 0.0
-    return math.sqrt(delta_squared), relative
+            weights = module.get_param() if is_parameter else module.get_base_layer().weight
+            yield weights.detach(), module.get_delta_weight("default").detach().float()
 
 
 def _squared_norm(tensor: Any) -> float:

@@ -26,6 +26,7 @@ from halo_forge.training.job import TrainSettings
 _ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv|RecurrentBlock|xLSTMLayer")  # in class names
 _NOT_FOR_TEXT = re.compile("vision|visual|image|audio")
 _ROUTER_NAMES = {"gate", "router", "shared_expert_gate"}
+_PLAIN_LINEAR = ("Linear", "Linear4bit")  # a router of another class returns a routing
 _ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts", "moe_topk")
 
 
@@ -103,7 +104,7 @@ def _targets(model: Any) -> Iterator[_Target]:
             continue
         parent_name, _, own_name = name.rpartition(".")
         parent = modules[parent_name]
-        is_custom_router = own_name in _ROUTER_NAMES and type(module) is not torch.nn.Linear  # it returns a routing
+        is_custom_router = own_name in _ROUTER_NAMES and type(module).__name__ not in _PLAIN_LINEAR
         if isinstance(module, torch.nn.Linear | Conv1D) and not is_custom_router:
             if module is not output and not _is_unadaptable(module, own_name, parent):
                 yield _Target(name, _kind_of_linear(name, parent), is_parameter=False)

@@ -12,10 +12,9 @@ from __future__ import annotations
 
 import gc
 import os
-import random
 import time
-from collections.abc import Callable, Iterator
-from dataclasses import fields, replace
+from collections.abc import Callable
+from dataclasses import asdict, fields, replace
 from typing import Any
 
 import datasets
@@ -23,7 +22,6 @@ import peft
 import torch
 import transformers
 import trl
-from transformers.trainer_pt_utils import get_length_grouped_indices
 
 from halo_forge.errors import TrainingError
 from halo_forge.judge.hosts import capacity
@@ -36,6 +34,7 @@ from halo_forge.models.transformers.load import (
     cast,
     choose_device,
     context_of,
+    has_fast_bfloat16,
     load,
     read_config,
     read_eos_ids,
@@ -59,16 +58,20 @@ from halo_forge.training.job import (
     TrainingStep,
     check_step,
     default_learning_rate,
+    why_none_fits,
 )
+from halo_forge.training.micro_batches import Attempt, left_out_warning, peak_tokens
 from halo_forge.training.trainer import checks
 from halo_forge.training.trainer.activations import needs_checkpointing
 from halo_forge.training.trainer.end_token import end_replacements
 from halo_forge.training.trainer.layers import with_new_adapter
+from halo_forge.training.trainer.sft_trainer import MicroBatchTrainer
 from halo_forge.training.trainer.speed import measure_speeds
 
 LOCAL_RANK = int(os.environ.get("LOCAL_RANK", "0"))  # only process 0 reports steps and saves
 _TRIAL_LEARNING_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
 _MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
+_MIN_UPDATE_KEPT = 0.9  # a note tells the user if rounding the merged weights keeps less of the update
 _OPTIONS = {field.name for field in fields(trl.SFTConfig)}
 # transformers 5.23 renamed this option, and 6 drops the old name.
 _CHECKPOINTING = "activation_checkpointing" if "activation_checkpointing" in _OPTIONS else "gradient_checkpointing"
@@ -83,7 +86,11 @@ class LoraTrainer:
     def __init__(self, job: Job, report_progress: ReportProgress) -> None:
         self.job = job
         self._report_progress = report_progress
-        self.examples = read_examples(job.examples)
+        examples = read_examples(job.examples)
+        self.examples = [example for example in examples if job.admits(len(example.input_ids))]
+        self._left_out = len(examples) - len(self.examples)
+        if examples and not self.examples:
+            raise TrainingError(why_none_fits(job, min(len(example.input_ids) for example in examples)))
         self.weights = resolve(job.base)
         self.config = read_config(self.weights)
         self.tokenizer = read_tokenizer(self.weights)
@@ -102,8 +109,11 @@ class LoraTrainer:
             torch.cuda.set_device(LOCAL_RANK)  # each process has its own GPU
         self.settings = replace(job.settings, seed=job.settings.seed % SEED_LIMIT)
         transformers.set_seed(self.settings.seed)
-        self._dtype = "bfloat16" if self._in_bf16() else "float32"
-        base = load(self.weights, self.device, self._dtype)
+        in_bf16 = has_fast_bfloat16(self.device) if self.settings.bf16 is None else self.settings.bf16
+        self._dtype = "bfloat16" if in_bf16 else "float32"
+        base = load(self.weights, self.device, self._dtype, in_4_bits=self.settings.load_in_4bit)
+        if self.settings.load_in_4bit:
+            base.train()  # on some CPUs, bitsandbytes would repack the weights for inference
         if base.base_model is base:  # Llama 4 misnames its backbone, which TRL calls to compute the loss
             base.base_model_prefix = "model"
         self._encoder = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
@@ -119,6 +129,7 @@ class LoraTrainer:
         self._resumed = self._compatible_checkpoint()
         self._uses_checkpointing: bool | None = None
         self._speeds: Speeds | None = None
+        self._fitted = 0
         if LOCAL_RANK == 0:  # a stale checkpoint would look complete while TRL overwrites it
             self._checkpoints.remove_all_but(self._resumed)
         self.pass_steps = self.settings.pass_steps(len(self.examples))
@@ -148,8 +159,6 @@ class LoraTrainer:
         """Run the remaining training steps, resuming from a checkpoint if there is one."""
         settings = self.settings
         steps = 1 if self.job.trial else settings.planned_steps(len(self.examples), self.job.processes)
-        if not self.job.trial and (note := settings.length_note(len(self.examples))) is not None:
-            self._report_progress(note=note)
         resumed = None if self._resumed is None else str(self._resumed.directory)
         if resumed is not None:
             self._report_progress(note=f"resuming from the checkpoint of step {len(self.steps)} of {steps}")
@@ -160,16 +169,33 @@ class LoraTrainer:
             {"input_ids": example.input_ids, "labels": [self._end_map.get(label, label) for label in example.labels]}
             for example in self.examples
         ]
-        per_process = settings.shared_by(self.job.processes)
-        at_once = per_process.at_once
-        self._uses_checkpointing = needs_checkpointing(self.model, at_once, self._longest, self._free_memory())
+        trainer = self._new_trainer(rows, steps)
+        self._report_progress(stage=TRAINING_STAGE)
+        by_length = {len(row["input_ids"]): row for row in rows}
+        for length in self.job.limits.lengths_to_try(by_length) if resumed is None else ():
+            if self._uses_checkpointing:  # the trainer switches it on only when it starts
+                self.model.gradient_checkpointing_enable()
+            trainer.try_example(by_length[length])
+
+        if self._left_out:
+            total = len(self.examples) + self._left_out
+            self._report_progress(note=f"WARNING: {left_out_warning(self._left_out, total, self._longest)}")
+        if not self.job.trial and (note := settings.length_note(len(self.examples))) is not None:
+            self._report_progress(note=note)
+        trainer.train(resume_from_checkpoint=resumed)
+
+    def _new_trainer(self, rows: list[dict[str, list[int]]], steps: int) -> MicroBatchTrainer:
+        settings, limits = self.settings.shared_by(self.job.processes), self.job.limits
+        sequences = peak_tokens(self._longest, settings.at_once, limits.tokens) / self._longest
+        self._uses_checkpointing = self.model.supports_gradient_checkpointing and (
+            limits.checkpointing or needs_checkpointing(self.model, sequences, self._longest, self._free_memory())
+        )
         if self.job.trial and not self._uses_checkpointing:
             self._speeds = measure_speeds(self.model)
         arguments = trl.SFTConfig(
             output_dir=str(self._checkpoints.folder),
             max_steps=steps,
-            per_device_train_batch_size=at_once,
-            gradient_accumulation_steps=per_process.batch // at_once,
+            per_device_train_batch_size=settings.batch,
             learning_rate=self.learning_rate,
             warmup_steps=settings.warmup,
             max_grad_norm=settings.clip,
@@ -193,15 +219,21 @@ class LoraTrainer:
             **{_CHECKPOINTING: self._uses_checkpointing},
             **_balancing_option(routers_learn=Layers.ROUTERS in self._layers),
         )
-        trainer = _SFTTrainer(
+        return MicroBatchTrainer(
             self.model,
+            settings.at_once,
+            limits.tokens,
+            self._report_attempt,
             args=arguments,
             train_dataset=datasets.Dataset.from_list(rows),
             processing_class=self.tokenizer,
             callbacks=[self._callback],
         )
-        self._report_progress(stage=TRAINING_STAGE)
-        trainer.train(resume_from_checkpoint=resumed)
+
+    def _report_attempt(self, examples: int, length: int) -> None:
+        """Tell the parent what is computed next, because a process that the kernel kills can't tell it afterwards."""
+        self._report_progress(attempt=asdict(Attempt(examples, length, bool(self._uses_checkpointing), self._fitted)))
+        self._fitted = max(self._fitted, length)
 
     @property
     def learning_rate(self) -> float:
@@ -215,14 +247,6 @@ class LoraTrainer:
 
     def _free_memory(self) -> int:
         return capacity.free_memory() if self.device == "cpu" else usable_memory(self.device)
-
-    def _in_bf16(self) -> bool:
-        if self.settings.bf16 is not None:
-            return self.settings.bf16
-        if self.device == "cpu":
-            capabilities = getattr(torch.cpu, "get_capabilities", None)  # missing in older versions of torch
-            return capabilities is not None and bool(capabilities().get("avx512_bf16", False))
-        return bool(torch.cuda.is_bf16_supported(including_emulation=False))
 
     def compare_and_save(self) -> TrainFigures:
         """Save the adapter and the merged weights, and return the metrics of the training.
@@ -240,6 +264,10 @@ class LoraTrainer:
 
         self._report_progress(stage="merging")
         dtype, save_dtype = model.dtype, stored_dtype(self.config)
+        update_kept = checks.update_kept(model, save_dtype)
+        if update_kept < _MIN_UPDATE_KEPT and not self.job.trial:
+            rounding = f"rounding to {stored_dtype_name(self.config)} keeps {update_kept:.0%} of this small update"
+            self._report_progress(note=f"note: {rounding} in {FINAL_MODEL}/; {ADAPTER}/ has all of it")
         merged = adapters.merged(model, checks.same_output)
         same_greedy, gap = checks.agreement(log_probs, checks.log_probs(merged, examples))
         rounding_gap = gap
@@ -269,73 +297,37 @@ class LoraTrainer:
             end_token=next(map(self._encoder.token_text, self._end_map.values()), None),
             checkpointing=self._uses_checkpointing,
             speeds=self._speeds,
+            left_out=self._left_out,
+            longest=self._longest,
+            update_kept=update_kept,
         )
 
     def _reload_model(self) -> Any:
         """Base and adapter, reloaded as others will load them: in float32 if that fits, or else as they are stored."""
-        size = _MERGING_MEMORY * torch.float32.itemsize * sum(weights.numel() for weights in self.model.parameters())
+        size = _MERGING_MEMORY * self.model.num_parameters()
         del self.model
         gc.collect()  # the trainer's reference cycles keep the model and the optimiser state alive
         if self.device != "cpu":
             torch.cuda.empty_cache()
-        fits = size <= self._free_memory()
-        dtype = "float32" if fits else stored_dtype_name(self.config)
-        device = "cpu" if not fits and dtype == "float32" else self.device  # main memory may be larger
+        free = self._free_memory()
+        dtype = "float32" if size * torch.float32.itemsize <= free else stored_dtype_name(self.config)
+        has_grown = dtype == "float32" or self.settings.load_in_4bit
+        device = (
+            "cpu" if has_grown and size * getattr(torch, dtype).itemsize > free else self.device
+        )  # it may have more
         return adapters.with_adapter(load(self.weights, device, dtype), self.job.place / ADAPTER)
 
     def load_saved(self) -> None:
         """Raise `ModelError` if the merged weights cannot be loaded as they were saved."""
         gc.collect()
-        load(resolve(self.job.place / FINAL_MODEL), self.device, stored_dtype_name(self.config))
+        device = "cpu" if self.settings.load_in_4bit else self.device
+        load(resolve(self.job.place / FINAL_MODEL), device, stored_dtype_name(self.config))
 
 
 def _balancing_option(*, routers_learn: bool) -> dict[str, float]:
     """Turn off TRL's MoE load-balancing loss if the routers are frozen, where it would only distort training."""
     name = "router_aux_loss_coef"
     return {name: 0.0} if name in _OPTIONS and not routers_learn else {}
-
-
-class _LengthSampler:
-    """A sampler that batches examples of similar length, in an order that depends only on the seed and the epoch.
-
-    The library's own sampler draws from torch's global generator, so a resumed epoch would get another order. Some
-    examples would then be learned twice, and others not at all.
-    """
-
-    def __init__(self, lengths: list[int], batch: int, seed: int) -> None:
-        self._lengths, self._batch, self._seed = lengths, batch, seed
-        self._epoch = 0
-
-    def set_epoch(self, epoch: int) -> None:
-        self._epoch = epoch
-
-    def __len__(self) -> int:
-        return len(self._lengths)
-
-    def __iter__(self) -> Iterator[int]:
-        generator = torch.Generator().manual_seed(random.Random(f"{self._seed} {self._epoch}").getrandbits(32))
-        indices: list[int] = get_length_grouped_indices(self._lengths, self._batch, generator=generator)
-        return iter(indices)
-
-
-class _SFTTrainer(trl.SFTTrainer):  # type: ignore[misc]  # trl has no types here
-    """SFTTrainer with `_LengthSampler`, and a warm-up that starts above 0, where the library's starts at 0."""
-
-    def _get_train_sampler(self, _dataset: Any = None) -> _LengthSampler:
-        lengths = [len(ids) for ids in self.train_dataset["input_ids"]]
-        batch = self.args.train_batch_size * self.args.gradient_accumulation_steps
-        return _LengthSampler(lengths, batch, self.args.seed)
-
-    def create_scheduler(self, num_training_steps: int, optimizer: Any = None) -> Any:
-        warmup = int(self.args.warmup_steps * num_training_steps)  # `warmup_steps` holds a share of the steps
-
-        def share(step: int) -> float:
-            if step < warmup:
-                return (step + 1) / (warmup + 1)
-            return (num_training_steps - step) / (num_training_steps - warmup)
-
-        self.lr_scheduler = torch.optim.lr_scheduler.LambdaLR(self.optimizer if optimizer is None else optimizer, share)
-        return self.lr_scheduler
 
 
 class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # transformers has no types here

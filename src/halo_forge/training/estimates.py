@@ -1,0 +1,152 @@
+"""Estimates the tokens, the duration, the memory and the disk space of a training command, before it starts.
+
+Limits: the speed is that of torch, so vLLM and OpenVINO sample faster. Without a trial, all experts of a model count
+as active. The formulas were compared with measurements only on a CPU.
+"""
+
+from __future__ import annotations
+
+import tempfile
+import timeit
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from halo_forge._util.text import format_bytes
+from halo_forge.errors import pip_install, pluralise
+from halo_forge.models import hub
+from halo_forge.models.dequantize import unpacked_path
+from halo_forge.models.preview import local_path, missing_download
+from halo_forge.models.registry import ModelSource
+from halo_forge.training.enums import KeepMerged
+from halo_forge.training.job import Speeds, TrainFigures, TrainSettings
+from halo_forge.training.memory import Device, ModelShape, TrainingMemory
+from halo_forge.training.micro_batches import peak_tokens
+from halo_forge.training.resources import DiskNeeds
+from halo_forge.types.plan import Expected, PlannedTraining, TrainingPlan
+
+_START_S = 30.0  # to load, check and save a model, if no trial has measured that
+_PRODUCT_SHARE = 0.5  # of a model's time, in matrix products
+_SLOWEST = 1.5  # the upper bound allows for gradient checkpointing and padding
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """What a command still has to do.
+
+    Attributes:
+        long_example: the tokens of an example for which the memory is planned.
+        trained, generated: tokens; ``None`` if they can't be estimated, or if nothing is generated.
+        samplings, prompt_tokens: the number of phases that sample the model, and the tokens that it reads in them.
+        not_timed: the work that the duration leaves out, in words.
+    """
+
+    trainings: tuple[PlannedTraining, ...]
+    settings: TrainSettings
+    processes: int
+    disk: DiskNeeds
+    long_example: int
+    trained: Expected | None = None
+    generated: Expected | None = None
+    samplings: int = 0
+    prompt_tokens: float = 0
+    not_timed: str = ""
+
+
+@contextmanager
+def described(source: ModelSource) -> Iterator[Path | None]:
+    """A directory with a model's configuration and tokenizer; ``None`` if that would mean fetching or unpacking it."""
+    if missing_download(source) is None:
+        path = local_path(source) or hub.fetch(str(source.hub_id))
+        directory = unpacked_path(path) if path.is_file() else path
+        yield directory if directory.exists() else None
+        return
+    with tempfile.TemporaryDirectory() as folder:
+        yield None if source.hub_id is None else hub.fetch_description(source.hub_id, Path(folder))
+
+
+def unknown_note(source: ModelSource) -> str:
+    return f"time, memory and disk space are not known until {source.name} is here as safetensors"
+
+
+def estimate(work: Work, shape: ModelShape, device: Device, trial: TrainFigures | None = None) -> TrainingPlan:
+    """The plan of `work`. Its speed is that of the `trial`, or without one, that of a matrix product."""
+    settings = work.settings.shared_by(work.processes)
+    length = min(work.long_example, settings.max_length or work.long_example)
+    memory, tokens = TrainingMemory(shape, device, settings), peak_tokens(length, settings.at_once)
+    precision = f"{device.dtype}, with weights in 4 bits" if settings.load_in_4bit else device.dtype
+    least, expected = memory.needed(tokens, checkpointing=True), memory.expected(tokens)
+    examples = f"for examples of {length:,} tokens in {precision}; {device.title} has {format_bytes(device.memory)}"
+    saving = f", and {format_bytes(least)} would do with gradient checkpointing" if least < 0.9 * expected else ""
+
+    disk = work.disk.total(work.disk.keep)
+    option = " with --keep-merged chosen" if work.disk.keep is KeepMerged.CHOSEN else ""
+    return TrainingPlan(
+        trainings=work.trainings,
+        generated_tokens=work.generated,
+        trained_tokens=work.trained,
+        seconds=_duration(work, shape, device, trial),
+        memory_bytes=Expected(expected, expected, examples + saving),
+        disk_bytes=Expected(disk, disk, f"for {pluralise(work.disk.trainings, 'trained model')}{option}"),
+        warnings=(*_fit_warnings(memory, length, is_sampled=bool(work.samplings)), *_kernel_warnings(shape, device)),
+    )
+
+
+def _fit_warnings(memory: TrainingMemory, length: int, *, is_sampled: bool) -> Iterator[str]:
+    device = memory.device
+    if is_sampled and memory.shape.stored_bytes > device.memory:
+        what = f"the model's {format_bytes(memory.shape.stored_bytes)} will not fit into {device.title} for sampling"
+        yield f"{what}, which --load-in-4bit does not change; sample it with a server, and use sft train"
+    if (longest := memory.longest_example()) >= length:
+        return
+    in_4_bits = replace(memory, settings=replace(memory.settings, load_in_4bit=True)).longest_example()
+    advice = f"with --load-in-4bit, about {in_4_bits:,} tokens fit" if in_4_bits > longest else "train a smaller model"
+    if longest:
+        yield f"examples of more than about {longest:,} tokens will not fit, and will be left out; {advice}"
+    else:
+        yield f"the model will not fit into {device.title} for training; {advice}"
+
+
+def _kernel_warnings(shape: ModelShape, device: Device) -> Iterator[str]:
+    if not (packages := shape.kernels if device.kind == "cpu" else shape.missing_kernels):
+        return
+    advice = "they need a GPU" if device.kind == "cpu" else f"run: {pip_install(*packages)}"
+    yield f"the model lacks its fast kernels, so it needs more time and memory than planned; {advice}"
+
+
+def _duration(work: Work, shape: ModelShape, device: Device, trial: TrainFigures | None) -> Expected | None:
+    if work.trained is None or (speeds := _product_speeds(shape, device) if trial is None else trial.speeds) is None:
+        return None
+    # The speeds are those of short sequences. In long ones, attention adds to the work of each token.
+    attention = 1 + 2 * shape.layers * shape.hidden * work.long_example / shape.parameters
+
+    # A phase of sampling takes about half as long to start as a training, and its prompts need no backward pass.
+    fixed_s = (_START_S if trial is None else trial.seconds) * (len(work.trainings) + work.samplings / 2)
+    fixed_s += work.prompt_tokens / (2 * speeds.training)
+    generated, training = work.generated or Expected(0, 0, ""), speeds.training * work.processes
+    low = generated.low / speeds.generating + work.trained.low / training
+    high = attention * (generated.high / speeds.generating + _SLOWEST * work.trained.high / training)
+
+    sampling = f" and {speeds.generating:,.0f} in sampling" if work.generated else ""
+    source = f"a matrix product on {device.title}" if trial is None else "the trial"
+    without = f", without {work.not_timed}" if work.not_timed else ""
+    assumption = f"at {training:,.0f} tokens/s in training{sampling} (from {source}){without}"
+    return Expected(round(fixed_s + low), round(fixed_s + high), assumption)
+
+
+def _product_speeds(shape: ModelShape, device: Device) -> Speeds | None:
+    """Time one matrix, and scale that to the model. A real run must not: this process would keep a GPU's memory."""
+    import torch
+
+    width, training_rows = (2048, 128) if device.kind == "cpu" else (8192, 1024)
+
+    def tokens_per_second(rows: int) -> float:
+        weights = torch.ones(width, width, dtype=getattr(torch, device.dtype), device=device.kind)
+        seconds = min(timeit.repeat(lambda: (weights[:rows] @ weights.T)[0, 0].item(), repeat=5, number=1))
+        return _PRODUCT_SHARE * rows / seconds * width**2 / shape.parameters
+
+    try:
+        return Speeds(training=tokens_per_second(training_rows) / 2, generating=tokens_per_second(32))
+    except RuntimeError:  # another program has filled the GPU
+        return None

@@ -1,0 +1,156 @@
+"""Calculates the memory of a training process from a model's configuration. No weights are read.
+
+benchmarks/raft/memory.py compares the formula with measurements.
+"""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from bisect import bisect_right
+from dataclasses import dataclass
+from importlib.util import find_spec
+from pathlib import Path
+
+from halo_forge.errors import UserError
+from halo_forge.models.directories import resolve
+from halo_forge.training.job import TrainSettings
+from halo_forge.training.resources import OPTIMISER_COPIES
+
+USABLE_MEMORY_SHARE = 0.5  # for activations. The rest of the free memory is for the backward pass and fragmentation
+_TILE_TOKENS, _TILE_VOCABULARY = 4096, 32_768  # TRL computes the loss in tiles of this size
+_LOGIT_BYTES = {"cpu": 24, "cuda": 4}  # a GPU's kernel works in place, and a CPU makes several float32 copies
+_LIBRARY_BYTES = 1.3e9  # torch and its workspaces
+_WEIGHT_FACTOR = 1.05  # adds the layer that is being dequantised or merged
+_4_BIT_BYTES = 0.52  # with the scales
+_BACKWARD_LAYERS = 1.5  # the activations of the current layer with their gradients
+# The modules of the kernels that transformers uses if they are installed, and their packages.
+_KERNELS = {"fla": "flash-linear-attention", "causal_conv1d": "causal-conv1d", "mamba_ssm": "mamba-ssm"}
+
+
+def loss_bytes(tokens: float, vocabulary: int, device: str) -> float:
+    return min(tokens, _TILE_TOKENS) * min(vocabulary, _TILE_VOCABULARY) * _LOGIT_BYTES[device]
+
+
+@dataclass(frozen=True, slots=True)
+class Device:
+    """Where training will run. `memory` is the free main memory, or all of a GPU's, in bytes."""
+
+    kind: str
+    dtype: str
+    memory: int
+
+    @classmethod
+    def here(cls) -> Device:
+        import torch
+
+        from halo_forge.judge.hosts.capacity import free_memory
+        from halo_forge.models.transformers.load import has_fast_bfloat16
+
+        kind = "cuda" if torch.cuda.is_available() else "cpu"
+        # Asking a GPU for its free memory would take some of it for this process.
+        memory = free_memory() if kind == "cpu" else torch.cuda.get_device_properties(0).total_memory
+        return cls(kind, "bfloat16" if has_fast_bfloat16(kind) else "float32", memory)
+
+    @property
+    def title(self) -> str:
+        return "this machine" if self.kind == "cpu" else "the GPU"
+
+    @property
+    def float_bytes(self) -> int:
+        return 4 if self.dtype == "float32" else 2
+
+
+@dataclass(frozen=True, slots=True)
+class ModelShape:
+    """The sizes of a model.
+
+    Attributes:
+        linear: the parameters that bitsandbytes quantises. Embeddings, the output layer and fused experts are not.
+        adapter_per_rank: the parameters of an adapter of rank 1.
+        kernels: the packages that would make the model faster on a GPU.
+    """
+
+    parameters: int
+    stored_bytes: int
+    linear: int
+    adapter_per_rank: int
+    layers: int
+    hidden: int
+    intermediate: int
+    vocabulary: int
+    context: int
+    kernels: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, base: Path, *, in_4_bits: bool = False) -> ModelShape:
+        """Raises `UserError` if the model can't be trained in this way."""
+        import torch
+
+        from halo_forge.models.transformers import load
+
+        weights = resolve(base)
+        config = load.read_config(weights)
+        text = config.get_text_config()
+        if not hasattr(text, "hidden_size"):
+            raise UserError(
+                f"the model type {config.model_type} has no hidden_size, which training needs; choose another"
+            )
+        if in_4_bits:
+            load.check_4_bits(weights, config)
+
+        model = load.empty_model(weights, config)
+        output, source = model.get_output_embeddings(), inspect.getsource(sys.modules[type(model).__module__])
+        linear = [one.weight for one in model.modules() if isinstance(one, torch.nn.Linear) and one is not output]
+        intermediate = getattr(text, "intermediate_size", None)
+        return cls(
+            parameters=model.num_parameters(),
+            stored_bytes=model.num_parameters() * load.stored_dtype(config).itemsize,
+            linear=sum(matrix.numel() for matrix in linear),
+            adapter_per_rank=sum(sum(matrix.shape) for matrix in linear),
+            layers=text.num_hidden_layers,
+            hidden=text.hidden_size,
+            intermediate=intermediate if isinstance(intermediate, int) else 4 * text.hidden_size,
+            vocabulary=text.vocab_size,
+            context=load.context_of(config),
+            # transformers names them only in decorators, and in a warning when the model runs.
+            kernels=tuple(package for module, package in _KERNELS.items() if f'"{module}"' in source),
+        )
+
+    @property
+    def missing_kernels(self) -> tuple[str, ...]:
+        return tuple(name for module, name in _KERNELS.items() if name in self.kernels and find_spec(module) is None)
+
+
+@dataclass(frozen=True, slots=True)
+class TrainingMemory:
+    """The peak memory of one training process, in bytes."""
+
+    shape: ModelShape
+    device: Device
+    settings: TrainSettings
+
+    def needed(self, tokens: int, *, checkpointing: bool) -> int:
+        """For a micro-batch with this many tokens."""
+        shape, device = self.shape, self.device
+        quantised = shape.linear if self.settings.load_in_4bit else 0
+        weights = quantised * _4_BIT_BYTES + (shape.parameters - quantised) * device.float_bytes
+        adapter = 4 * (1 + OPTIMISER_COPIES) * self.settings.rank * shape.adapter_per_rank
+
+        layer = 4 * (9 * shape.hidden + 4 * shape.intermediate)  # also in bfloat16, as the adapter copies its inputs
+        saved = shape.layers * (shape.hidden * device.float_bytes if checkpointing else layer)
+        step = tokens * (saved + _BACKWARD_LAYERS * layer) + loss_bytes(tokens, shape.vocabulary, device.kind)
+        merging = shape.stored_bytes if device.kind == "cpu" else 0  # which is never done in 4 bits
+        return int(_LIBRARY_BYTES + adapter + max(_WEIGHT_FACTOR * weights + step, merging))
+
+    def expected(self, tokens: int) -> int:
+        """Like the trainer, this uses gradient checkpointing only if memory is short."""
+        loaded, fast = (self.needed(count, checkpointing=False) for count in (0, tokens))
+        is_short = fast - loaded > USABLE_MEMORY_SHARE * (self.device.memory - loaded)
+        return self.needed(tokens, checkpointing=is_short)
+
+    def longest_example(self) -> int:
+        """The tokens of the longest example that fits; 0 if none does."""
+        lengths = range(1, self.shape.context + 1)
+        longest = bisect_right(lengths, self.device.memory, key=lambda n: self.needed(n, checkpointing=True))
+        return longest if longest == self.shape.context else longest // 100 * 100
