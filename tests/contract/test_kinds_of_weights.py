@@ -127,17 +127,12 @@ def plain(tmp_path: Path) -> Path:
     return tmp_path / "plain"
 
 
-PACKED = pytest.param(
-    in_4_bits, marks=pytest.mark.skipif(find_spec("bitsandbytes") is None, reason="bitsandbytes is not installed")
-)
-
-
 def logits(model: Any) -> Any:
     with torch.inference_mode():
         return model(input_ids=torch.tensor([PROMPT])).logits
 
 
-@pytest.mark.parametrize("quantized", [in_fp8, PACKED])
+@pytest.mark.parametrize("quantized", [in_fp8, in_4_bits])
 def test_quantised_weights_keep_their_scales(quantized: Any, plain: Path) -> None:
     weights = Checkpoint(quantized(plain))
     config = read_config(weights)
@@ -155,7 +150,7 @@ def test_a_model_trained_from_quantised_weights_is_planned_at_its_full_size(plai
     assert model_bytes(in_fp8(plain)) == pytest.approx(model_bytes(plain), rel=0.05)
 
 
-@pytest.mark.parametrize("quantized", [in_fp8, PACKED])
+@pytest.mark.parametrize("quantized", [in_fp8, in_4_bits])
 def test_an_adapter_is_merged_into_quantised_weights(quantized: Any, plain: Path, tmp_path: Path) -> None:
     base = Checkpoint(quantized(plain))
     lora = peft.LoraConfig(r=4, target_modules=["q_proj", "down_proj"], init_lora_weights=False)

@@ -85,7 +85,7 @@ def test_a_long_example_is_left_out_and_never_cut(base: Path, tmp_path: Path) ->
     notes = []
     trainer = LoraTrainer(job_of(base, tmp_path, max_length=90), lambda **message: notes.append(message.get("note")))
     trainer.train()
-    assert "4 of 8 examples are left out for having more than 90 tokens, which favours short answers" in str(notes)
+    assert "4 of 8 examples are left out for having 500 tokens or more, which favours short answers" in str(notes)
     assert trainer.compare_and_save().tokens == 4 * (20 + 90 + 60 + 35)
     with pytest.raises(TrainingError, match="leaves no example; give at least 20"):
         LoraTrainer(job_of(base, tmp_path, max_length=19), lambda **_: None)

@@ -28,8 +28,8 @@ _BACKWARD_LAYERS = 1.5  # the activations of the current layer with their gradie
 _KERNELS = {"fla": "flash-linear-attention", "causal_conv1d": "causal-conv1d", "mamba_ssm": "mamba-ssm"}
 
 
-def loss_bytes(tokens: float, vocabulary: int, device: str) -> float:
-    return min(tokens, _TILE_TOKENS) * min(vocabulary, _TILE_VOCABULARY) * _LOGIT_BYTES[device]
+def loss_bytes(tokens: float, vocabulary: int, device: str) -> int:
+    return min(round(tokens), _TILE_TOKENS) * min(vocabulary, _TILE_VOCABULARY) * _LOGIT_BYTES[device]
 
 
 @dataclass(frozen=True, slots=True)

@@ -77,6 +77,7 @@ class MemoryLimits:
         return steps
 
 
-def left_out_warning(left_out: int, total: int, longest: int) -> str:
-    share = f"{left_out} of {pluralise(total, 'example')} {'is' if left_out == 1 else 'are'}"
-    return f"{share} left out for having more than {longest:,} tokens, which favours short answers"
+def left_out_warning(lengths: Sequence[int], total: int) -> str:
+    """A sentence about the examples with these `lengths`."""
+    share = f"{len(lengths)} of {pluralise(total, 'example')} {'is' if len(lengths) == 1 else 'are'}"
+    return f"{share} left out for having {min(lengths):,} tokens or more, which favours short answers"

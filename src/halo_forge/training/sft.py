@@ -120,8 +120,8 @@ def dry_run(spec: SftSpec, listener: Listener, cancel: threading.Event) -> DryRu
             shape = ModelShape.of(base, in_4_bits=spec.load_in_4bit)
             _, data = _read_examples(spec, base, listener, cancel)
             work = _checked_work(spec, base, data.examples)
-            if left_out := len(data.examples) - work.trainings[0].examples:
-                notes.append(left_out_warning(left_out, len(data.examples), work.long_example))
+            if left_out := [length for one in data.examples if (length := len(one.input_ids)) > work.long_example]:
+                notes.append(left_out_warning(left_out, len(data.examples)))
             training = estimate(work, shape, Device.here())
     return DryRun((), (), tuple(notes), training)
 

@@ -88,9 +88,9 @@ class LoraTrainer:
         self._report_progress = report_progress
         examples = read_examples(job.examples)
         self.examples = [example for example in examples if job.admits(len(example.input_ids))]
-        self._left_out = len(examples) - len(self.examples)
+        self._left_out = [length for example in examples if not job.admits(length := len(example.input_ids))]
         if examples and not self.examples:
-            raise TrainingError(why_none_fits(job, min(len(example.input_ids) for example in examples)))
+            raise TrainingError(why_none_fits(job, min(self._left_out)))
         self.weights = resolve(job.base)
         self.config = read_config(self.weights)
         self.tokenizer = read_tokenizer(self.weights)
@@ -178,8 +178,8 @@ class LoraTrainer:
             trainer.try_example(by_length[length])
 
         if self._left_out:
-            total = len(self.examples) + self._left_out
-            self._report_progress(note=f"WARNING: {left_out_warning(self._left_out, total, self._longest)}")
+            total = len(self.examples) + len(self._left_out)
+            self._report_progress(note=f"WARNING: {left_out_warning(self._left_out, total)}")
         if not self.job.trial and (note := settings.length_note(len(self.examples))) is not None:
             self._report_progress(note=note)
         trainer.train(resume_from_checkpoint=resumed)
@@ -297,7 +297,7 @@ class LoraTrainer:
             end_token=next(map(self._encoder.token_text, self._end_map.values()), None),
             checkpointing=self._uses_checkpointing,
             speeds=self._speeds,
-            left_out=self._left_out,
+            left_out=len(self._left_out),
             longest=self._longest,
             update_kept=update_kept,
         )
