@@ -19,11 +19,12 @@ from halo_forge.training.resources import OPTIMISER_COPIES
 
 USABLE_MEMORY_SHARE = 0.5  # for activations. The rest of the free memory is for the backward pass and fragmentation
 _TILE_TOKENS, _TILE_VOCABULARY = 4096, 32_768  # TRL computes the loss in tiles of this size
-_LOGIT_BYTES = {"cpu": 24, "cuda": 4}  # a GPU's kernel works in place, and a CPU makes several float32 copies
+_LOGIT_BYTES = {"cpu": 40, "cuda": 4}  # a GPU's kernel works in place, and a CPU makes about ten float32 copies
 _LIBRARY_BYTES = 1.3e9  # torch and its workspaces
 _WEIGHT_FACTOR = 1.05  # adds the layer that is being dequantised or merged
 _4_BIT_BYTES = 0.52  # with the scales
 _BACKWARD_LAYERS = 1.5  # the activations of the current layer with their gradients
+_OVERHEAD = {"cpu": 0.5, "cuda": 0.0}  # a share of all layers' activations, fitted to the measured peaks
 # The modules of the kernels that transformers uses if they are installed, and their packages.
 _KERNELS = {"fla": "flash-linear-attention", "causal_conv1d": "causal-conv1d", "mamba_ssm": "mamba-ssm"}
 
@@ -139,6 +140,7 @@ class TrainingMemory:
 
         layer = 4 * (9 * shape.hidden + 4 * shape.intermediate)  # also in bfloat16, as the adapter copies its inputs
         saved = shape.layers * (shape.hidden * device.float_bytes if checkpointing else layer)
+        saved += int(_OVERHEAD[device.kind] * shape.layers * layer)
         step = tokens * (saved + _BACKWARD_LAYERS * layer) + loss_bytes(tokens, shape.vocabulary, device.kind)
         merging = shape.stored_bytes if device.kind == "cpu" else 0  # which is never done in 4 bits
         return int(_LIBRARY_BYTES + adapter + max(_WEIGHT_FACTOR * weights + step, merging))
