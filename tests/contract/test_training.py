@@ -836,7 +836,7 @@ def test_a_process_trains(by_process: Train, monkeypatch: pytest.MonkeyPatch) ->
     assert [(count.done, count.total) for count in watcher.steps] == [(number, 30) for number in range(1, 31)]
     details = [f"loss {step.loss:.3f}, gradient norm {step.grad_norm:.2f}" for step in steps]
     assert [count.detail for count in watcher.steps] == details
-    assert "so they get 10 epochs" in watcher.stages.pop(1)
+    assert "so they get 10 epochs" in watcher.stages.pop(2)
     assert watcher.stages == ["starting the trainer", "training", "comparing with the base", "merging", "ended"]
     assert written(place.final_model) == written(place.adapter)
     assert not (place.root / "tmp.training").exists()

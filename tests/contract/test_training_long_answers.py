@@ -201,8 +201,7 @@ def test_two_cycles_finish_under_a_memory_cap_and_a_kill_loses_no_sample(tmp_pat
     before = samples.read_bytes()
 
     resumed = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
-    print(resumed.stderr, resumed.stdout)
-    assert resumed.returncode == 0
+    assert resumed.returncode == 0, resumed.stderr
     assert "resuming from the checkpoint" in resumed.stderr
     assert "In cycle 2, 1 example was too long" in resumed.stdout
     assert samples.read_bytes() == before

@@ -47,7 +47,8 @@ def test_a_warning_keeps_the_names_of_its_tests_apart() -> None:
 def test_only_a_loss_that_is_shown_is_named() -> None:
     also = [further("lost", -0.2, WORSE), further("unclear", -0.01, UNDECIDED)]
     sentence = verdict_sentence(read_run(summary() | {"also": also, "greedy_skipped": "of --no-greedy-test"}))
-    assert sentence.endswith("because of --no-greedy-test; it got worse on lost, by -20.0 points (-25.0 to -15.0).")
+    assert "because of --no-greedy-test; it got worse on lost, by -20.0 points (-25.0 to -15.0). " in sentence
+    assert "unclear" not in sentence
 
 
 def test_a_cycle_that_only_equals_the_base_does_not_beat_it() -> None:
