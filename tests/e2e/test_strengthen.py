@@ -44,6 +44,14 @@ def test_a_wrong_answer_is_caught_and_a_wrong_reference_is_overruled(halo: Comma
     assert strong(halo) == {"square": square}
 
 
+def test_an_input_is_dropped_if_the_right_answers_raise_an_error(halo: CommandLine) -> None:
+    halo.write("p.jsonl", function("f", "return x", "assert f(6) == 6"))
+    halo.write("s.jsonl", {"task_id": "f", "solution": "def f(x): return range(10)[x]"})
+    halo("benchmark", "score", "s.jsonl", "-p", "p.jsonl", "-o", "weak.json")
+    assert "an error" in halo("data", "strengthen", "p.jsonl", "--result", "weak.json").out
+    assert max(map(int, re.findall(r"f\((\d+)\)", strong(halo)["f"]["tests"]))) == 9
+
+
 def test_an_input_is_dropped_if_the_reference_fails_is_slow_or_varies(halo: CommandLine) -> None:
     body = (
         "import random\n    while x == 2: pass\n    return {4: random.random(), 5: list({1, 2})}.get(x, 9 // (x - 3))"

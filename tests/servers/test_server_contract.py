@@ -127,6 +127,8 @@ def test_a_restart_loses_nothing(serve: Serve) -> None:
 
 
 def test_a_served_adapter_is_the_one_that_answers(serve: Serve) -> None:
+    if serve("chat").name == "transformers":
+        pytest.skip("transformers serve cannot load an adapter")
     with closing(serve("tuned")) as server:
         greedy_text(server, 1)
         measure(server, greedy=True, max_tokens=8)

@@ -90,8 +90,7 @@ def _litellm(server: Installed) -> None:
 
 
 def _transformers(server: Installed) -> None:
-    weights = server.weights
-    server.asked_as = str(weights.directory if weights.adapter is None else weights.adapter / "peft")
+    server.asked_as = str(server.weights.directory)
     server.run("transformers", "serve", server.asked_as, "--dtype", "float32", "--device", "cpu")
 
 

@@ -13,7 +13,7 @@ SETTINGS = {
     "HALO_FORGE_BWRAP": "The path of the bubblewrap program to use. If that program does not work, halo-forge does not "
     "fall back to another sandbox.",
     "HALO_FORGE_LANDLOCK_ABI": "The highest Landlock ABI version to use, for testing the behaviour on an older kernel.",
-    "HALO_FORGE_SPEEDUPS": "`off` disables the [optimisations of judging](../internals/judging.md) and of "
+    "HALO_FORGE_SPEEDUPS": "`off` disables the [optimisations of judging](../internals/judging.md), of streams and of "
     "[llama.cpp's sampling](../internals/engines.md#local-engines). Results stay the same, but take longer.",
     "HALO_FORGE_WHOLE_COMPLETIONS": "`1` lets a completion continue after its function's closing brace.",
     "HALO_FORGE_VERBOSE": "`1` does what `--verbose` does, also for the Python functions.",
@@ -43,6 +43,7 @@ SETTINGS = {
     "TRACKIO_PROJECT": "The project for `--track trackio`; by default `halo-forge`.",
 }
 OF_THE_SYSTEM = {
+    "OLLAMA_CONTEXT_LENGTH": "If it is set, a local [Ollama](servers.md#ollama) keeps its own context.",
     "OLLAMA_NUM_PARALLEL": "The number of episodes that an agent plays at once on a local [Ollama](servers.md#ollama).",
     "CUDA_VISIBLE_DEVICES": "Training on one GPU uses the first device in this list.",
     "HIP_VISIBLE_DEVICES": "The equivalent of `CUDA_VISIBLE_DEVICES` for ROCm.",
@@ -76,6 +77,19 @@ OF_LIBRARIES = {
     "HF_ENDPOINT": "The address of a mirror of the hub.",
     "HF_HUB_OFFLINE": "`1` restricts halo-forge to files that were already downloaded from the hub.",
 }
+OF_THE_NETWORK = {
+    "SSL_CERT_FILE": "A file with the certificates of the authorities to trust, in place of the public ones.",
+    "SSL_CERT_DIR": "A directory of such certificates, as OpenSSL has it.",
+    **dict.fromkeys(
+        ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"),
+        "Further authorities to trust, if neither of the above is set. The hub's client does not read it.",
+    ),
+    **dict.fromkeys(
+        ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"),
+        "A proxy, as `http://USER:PASSWORD@HOST:PORT` or `socks5://HOST:PORT`. The name may be in lower case.",
+    ),
+    "NO_PROXY": "The domains, addresses and networks that are reached without the proxy, separated by commas.",
+}
 FOR_COMMANDS = {
     "HALO_FORGE_RESULT": "The file to which a [custom command](tests.md#a-command-of-your-own) may write details.",
     "REPORT": "The path to which a project's `test` command writes its [report](projects.md#reports).",
@@ -92,6 +106,7 @@ INTERNAL = frozenset({"HALO_FORGE_JOB", "SWE_DOWNLOADS", "UNITTEST_REPORT"})
 _SECTIONS = {
     "Settings of halo-forge": SETTINGS,
     "Variables of libraries that halo-forge uses": OF_LIBRARIES,
+    "The network": OF_THE_NETWORK,
     "Variables of the system and of launchers": OF_THE_SYSTEM,
     "Variables that halo-forge sets for a problem's commands": FOR_COMMANDS,
     "Variables that halo-forge sets for an agent program": FOR_PROGRAMS,

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Iterator
 from pathlib import Path
 
+from halo_forge._util.network import CERTIFICATE_ADVICE, tls_context
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import UserError, first_line
 
@@ -33,6 +34,7 @@ def hub_errors(what: str, error: type[UserError], instead: str) -> Iterator[None
     try:
         yield
     except (OSError, HTTPError, HFValidationError, RuntimeError) as exc:  # hf_xet raises RuntimeError
+        tls_context()  # raises for a wrong SSL_CERT_FILE, which would look like an error of the disk
         raise error(_explanation(what, exc, instead)) from exc
 
 
@@ -57,6 +59,8 @@ def _explanation(what: str, exc: Exception, instead: str) -> str:
 
     if getattr(cause, "errno", None) in _DISK_FULL_ERRNOS or "No space left" in str(cause):
         return f"the disk is too full for {what}; make room in {HF_HUB_CACHE}, or set HF_HUB_CACHE"
+    if "CERTIFICATE_VERIFY_FAILED" in str(cause):
+        return f"{what} cannot be fetched, because the hub's certificate is not trusted; {CERTIFICATE_ADVICE}"
     if is_cache_miss or type(exc).__name__ in _CONNECTION_ERROR_NAMES:
         return f"{what} is not in the local cache and the hub cannot be reached ({first_line(cause)}); {instead}"
     if isinstance(exc, OSError) and exc.errno is not None:  # a disk error; the client's own have no errno

@@ -199,7 +199,8 @@ class SamplingOptions(Options):
     ] = None
     greedy: Annotated[bool, Option("--greedy", help="One sample for each problem, at temperature 0.")] = False
     max_tokens: Annotated[
-        int | None, Option(metavar="N", help="At most N tokens per sample.", show_default="4,096, and 32,768 to think")
+        int | None,
+        Option(metavar="N", help="At most N tokens per sample.", show_default="36,864; 4,096 for a base model"),
     ] = None
     temperature: Annotated[float | None, Option(metavar="T", help="0 is greedy.", show_default="0.7")] = None
     top_p: Annotated[float | None, Option(metavar="P", help="Nucleus sampling.", show_default="0.95")] = None

@@ -22,6 +22,7 @@ from importlib import resources
 from typing import Any
 
 from halo_forge._util.files import Record, Source, read_records
+from halo_forge._util.text import indent_of
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.code_prompts import open_function_name
@@ -42,6 +43,7 @@ from halo_forge.verifiers.joining.includes import CPP_HEADERS, missing_headers
 
 NAME = "humaneval"
 _REPEATED_KEYS = ("docstring", "example_test", "import", "text")  # in HumanEval-X, these repeat parts of the prompt
+_MCEVAL_KEYS = {"signature", "docstring", "instruction"}  # its Python tests are scripts without a check(candidate)
 _SHA256 = "b796127e635a67f93fb35c04f4cb03cf06f38c8072ee7cee8833d7bee06979ef"
 
 
@@ -90,7 +92,9 @@ def to_problem(record: Record, source: Source) -> Problem:
         record = replace(record, data=record.data | _implied_keys(checked(HumanEvalXRecord, record, source)))
     fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     language = _language(fields)
-    if language is Language.PYTHON and not defines_check(fields.test):
+    if record.data.keys() >= _MCEVAL_KEYS:
+        fields = _with_stripped_space(fields, language)
+    elif language is Language.PYTHON and not defines_check(fields.test):
         advice = "correct the suite, or add the key 'language' if it is not Python"
         raise source.invalid(f"'test' does not define check(candidate); {advice}", record)
     is_code = not is_prose(fields.prompt)  # other tools use these keys for natural-language requests too
@@ -109,6 +113,16 @@ def to_problem(record: Record, source: Source) -> Problem:
     original_id = re.search(r"HumanEval/\d+", problem.id)  # as in SingleLineInfilling/HumanEval/0/L3
     concept = original_id[0] if original_id else None
     return with_suffix(replace(problem, concept=concept), fields.suffix, record, source)
+
+
+def _with_stripped_space(fields: HumanEvalRecord, language: Language) -> HumanEvalRecord:
+    """Restore the space between a prompt and its solution, which McEval has stripped, where the language needs it."""
+    if language not in (Language.PYTHON, Language.BASH) or fields.prompt.endswith("\n"):
+        return fields
+    solution = fields.canonical_solution
+    if solution and not solution[0].isspace():
+        solution = indent_of(fields.prompt.rpartition("\n")[2]) + solution
+    return fields.model_copy(update={"prompt": f"{fields.prompt}\n", "canonical_solution": solution})
 
 
 def _implied_keys(fields: HumanEvalXRecord) -> JSONObject:

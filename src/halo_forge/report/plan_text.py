@@ -33,7 +33,7 @@ def full_text(plan: DryRun) -> str:
     paragraphs = [[("", run.title), *_run_rows(run)] for run in plan.runs]
     if len(plan.runs) > 1:
         paragraphs.append([("", f"all {len(plan.runs)} runs"), ("work", _samples_text(plan)), *_token_rows(plan)])
-    paragraphs[-1] += [*_disk_rows(plan), *_precision_rows(plan), *(("note", note) for note in plan.notes)]
+    paragraphs[-1] += [*_disk_rows(plan), *_precision_rows(plan), *_note_rows(plan)]
     return _joined(paragraphs)
 
 
@@ -49,6 +49,12 @@ def _training_rows(plan: DryRun, training: TrainingPlan) -> Iterator[_Row]:
     of_runs = (row for run in plan.runs for row in _run_rows(run))
     yield from dict.fromkeys(row for row in of_runs if row[0] in ("language", "at once", "engine", "WARNING"))
     yield from _precision_rows(plan)
+    yield from _note_rows(plan)
+
+
+def _note_rows(plan: DryRun) -> Iterator[_Row]:
+    if any(run.engine.may_exceed_limit for run in plan.runs):
+        yield "limit", "if the service throttles the default token limit, it decides the length; --max-tokens binds it"
     yield from (("note", note) for note in plan.notes)
 
 
@@ -132,8 +138,6 @@ def _token_rows(plan: DryRun) -> Iterator[_Row]:
     if plan.typical is not None:
         yield "typically", _typical_usage_text(plan.typical, plan)
     yield "tokens", _tokens_text(plan)
-    if any(run.engine.may_exceed_limit for run in plan.runs):
-        yield "limit", "if the service throttles the default token limit, it decides the length; --max-tokens binds it"
     if plan.cost is not None:
         yield "cost", _cost_text(plan)
     elif len(plan.runs) == 1 and plan.runs[0].engine.name == "openai":

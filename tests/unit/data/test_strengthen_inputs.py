@@ -37,6 +37,12 @@ def test_new_inputs_keep_what_the_given_ones_share(name: str) -> None:
     assert inputs == varied_inputs(given, 20, "seed")
 
 
+@pytest.mark.parametrize("texts", [("12:30", "09:45"), ("2024-01-31", "1999-12-01"), ("e4", "h8")])
+def test_texts_with_a_format_are_only_exchanged(texts: tuple[str, str]) -> None:
+    inputs = varied_inputs([(texts[0], 1), (texts[1], 30)], 20, "seed", keeps_formats=True)
+    assert {text for text, _ in inputs} == set(texts)
+
+
 def python_calls(tests: str) -> PythonCalls:
     return PythonCalls(Problem("p", "", Language.PYTHON, tests=tests, solution="def f(n): pass"))
 

@@ -8,9 +8,10 @@ from typing import Any
 
 import pytest
 
+from halo_forge.answers.extract import extract_program
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.types import Language, Problem, SampleForm, TestStyle
+from halo_forge.types import Language, Problem, Sample, SampleForm, TestStyle
 
 RECORD: dict[str, Any] = {
     "task_id": "Mine/1",
@@ -131,3 +132,16 @@ def test_faults_name_line_and_field(tmp_path: Path, changes: dict[str, Any], tex
     with pytest.raises(ProblemFileError) as caught:
         load_problems(path)
     assert str(caught.value) == f"{path}:2: {text}"
+
+
+def test_mceval_has_scripts_as_tests_and_has_stripped_its_code(tmp_path: Path) -> None:
+    record = {"task_id": "Python/1", "prompt": 'def f():\n    """One."""', "canonical_solution": "return 1"}
+    record |= {"test": "assert f() == 1", "entry_point": "f", "signature": "", "docstring": "", "instruction": ""}
+    (problem,) = load_problems(write(tmp_path / "Python.jsonl", record)).problems
+    assert problem.reference_program == 'def f():\n    """One."""\n    return 1'
+
+
+def test_a_prompt_with_its_completion_loses_a_later_function_that_was_cut() -> None:
+    (problem,) = load_problems("humaneval", 1).problems
+    cut = Sample(problem.id, 0, f"{problem.reference_program}\n\ndef other(numbers:")
+    assert str(extract_program(problem, cut)).strip() == str(problem.reference_program).strip()

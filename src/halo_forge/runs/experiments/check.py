@@ -95,6 +95,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
     digests, judges, runs, kept_results = {}, {}, {}, {}
+    notes: list[str] = []
     precisions: dict[Path, list[Precision]] = {}  # by the folder of the results, of which each benchmark has one
     for titles in titles_by_benchmark.values():
         first = specs[titles[0]]
@@ -103,6 +104,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 chosen = choose_problems(first, is_preview=request.dry_run)
                 context = open_judging(chosen.problems, first, ignore, cancel, dry_run=request.dry_run)
                 judging = stack.enter_context(context)
+            notes += chosen.problems.notes if request.dry_run else ()  # a real run prints them itself
             for title in titles:
                 stop_if_cancelled(cancel)
                 spec, output = specs[title], Path(str(specs[title].output))
@@ -125,7 +127,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 judges[title], kept_results[title] = judging.identity(), kept
                 precision = workload.precision(chosen.problems.name, request.alpha)
                 precisions.setdefault(output.parent, []).append(precision)
-    plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())))
+    plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())), tuple(notes))
     return CheckedRuns(plan, digests, judges, kept_results)
 
 

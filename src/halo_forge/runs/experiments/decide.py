@@ -162,7 +162,8 @@ def plan_decision(
     if len(looks) == 1:
         return plan
     size = f"{pluralise(looks[0].problems, 'problem')} with 1 sample each"
-    return replace(plan, notes=(f"this is the last of {len(looks)} looks; it may stop after the first, at {size}",))
+    note = f"this is the last of {len(looks)} looks; it may stop after the first, at {size}"
+    return replace(plan, notes=(*plan.notes, note))
 
 
 def _checked_plan(design: _Design, listener: Listener, cancel: threading.Event) -> DryRun:
