@@ -24,15 +24,13 @@ test: $(VENV)/installed-dev
 	@$(BIN)/python tests/support/weights.py
 	$(PYTEST) -m "not extended and not nightly"
 
+test-fast: test
+
 # All but the nightly tests. The engines come last, because some tests need them to be absent.
 test-all: test test-extended test-engines
 
 test-extended: $(VENV)/installed-dev
 	$(PYTEST) -m "extended and not engines and not nightly"
-
-# For every change: the quick unit tests, and one thin path of every feature. No model, no torch, five minutes at most.
-test-fast: $(VENV)/installed-dev
-	$(PYTEST) -m "smoke and not nightly"
 
 engines: $(VENV)/installed-engines
 
@@ -62,11 +60,16 @@ test-servers: $(VENV)/installed-engines
 	PYTHON=$(PYTHON) PATH="$(abspath $(BIN)):$$PATH" .ci/servers $(VENV)/servers $(SERVERS)
 	SERVERS="$(SERVERS)" SERVERS_DIRECTORY=$(abspath $(VENV))/servers $(BIN)/pytest -m nightly tests/servers
 
+# What an upgrade changes for users' scripts: make test-upgrade OLD=COMMIT. NEW=COMMIT replaces this checkout.
+test-upgrade: $(VENV)/installed-dev
+	@$(PIP) install -qq uv
+	PYTHONPATH=tests $(BIN)/python -m tools.upgrade $(or $(OLD),$(error give the earlier release: OLD=COMMIT)) $(NEW)
+
 # Each extra with the newest packages, as users get it. EXTRAS="openvino train" chooses some.
 test-extras:
 	PYTHON=$(PYTHON) .ci/extras $(EXTRAS)
 
-# How many of 40 random bugs test-fast notices. Not in CI. MUTANTS="--count 200 'halo_forge.store.*'" draws others.
+# How many of 40 random bugs the quick tests notice. Not in CI. MUTANTS="--count 200 'halo_forge.store.*'" draws others.
 mutants: export XDG_CACHE_HOME ?= $(CURDIR)/.cache
 mutants: $(VENV)/installed-dev
 	@$(PIP) install -qq --constraint constraints.txt 'mutmut==3.10.*'
