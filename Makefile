@@ -79,6 +79,7 @@ mutants: $(VENV)/installed-dev
 nightly: $(VENV)/installed-dev test-vllm-cuda
 	$(PYTEST) -m "nightly or not nightly"
 	HALO_FORGE_SPEEDUPS=off $(PYTEST) tests/golden tests/hostile
+	PYTHON=$(PYTHON) .ci/installs --trainers
 	$(MAKE) test-extras test-servers
 
 check: $(VENV)/installed-dev

@@ -15,7 +15,7 @@ TIERS = (Tier.STRICT, Tier.CONFINED)
 
 
 def compare_sandboxes(what: str, count: int, rounds: int, seconds: Callable[[Tier], float]) -> None:
-    """Print what stands in RESULTS.md. The sandboxes take turns, and each judges `count` samples in `seconds`."""
+    """Print the figures. The sandboxes take turns, and each judges `count` samples in `seconds`."""
     load = os.getloadavg()[0]
     rates: dict[Tier, list[float]] = {tier: [] for tier in TIERS}
     for number in range(rounds):

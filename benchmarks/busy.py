@@ -3,7 +3,7 @@
 The run has a scripted model, which takes no time, so it has nothing to do but judge. Each is a command of its own, as a
 user types it. They take turns, because the machine may have yet other things to do.
 
-    python benchmarks/busy.py >>benchmarks/RESULTS.md
+    python benchmarks/busy.py
 """
 
 from __future__ import annotations

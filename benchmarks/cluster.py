@@ -1,6 +1,6 @@
 """What a Ray cluster costs: CPU time of a verdict beside a local run, and the memory of the run's own process.
 
-    python benchmarks/cluster.py >>benchmarks/RESULTS.md
+    python benchmarks/cluster.py
 
 Two nodes with one CPU each are started on this machine, in namespaces of their own. CPU time is that of the
 whole machine, so nothing else may run. It is taken from the difference between a long and a short run, which leaves out

@@ -3,7 +3,7 @@
 Every model passes each problem at a rate of its own, near one that all of them share. The time is that of the whole
 process, files and imports included; the best and the worst of several.
 
-    python benchmarks/compare.py >>benchmarks/RESULTS.md
+    python benchmarks/compare.py
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
 sides have the same flags and two workers, take turns, and have to agree about every program. halo-forge is measured
 twice: with the blocks in its cache, and from an empty cache, where it makes them meanwhile (if so few are worth it).
 
-    python benchmarks/cpp.py >>benchmarks/RESULTS.md
+    python benchmarks/cpp.py
     python benchmarks/cpp.py --language c
 
 Limits: programs are small, as those of small models are. Elapsed time is what counts. CPU time is that of the
@@ -251,7 +251,7 @@ def main() -> None:
 def report(
     language: Language, rounds: list[tuple[Turn, Turn, Turn]], meters: list[tuple[float, float]], machine: str
 ) -> None:
-    """What stands in RESULTS.md."""
+    """The figures as Markdown."""
     plain = [turns[0] for turns in rounds]
     differing = sum(
         mine is not theirs for turns in rounds for other in turns[1:]

@@ -3,7 +3,7 @@
 `generate` gets batches of four prompts, one sample of each, padded on the left, as evaluation scripts commonly do. All
 runs take turns, round by round, so that a machine that becomes busy slows all of them down.
 
-    python benchmarks/engines.py DIRECTORY [--gguf FILE] >>benchmarks/RESULTS.md
+    python benchmarks/engines.py DIRECTORY [--gguf FILE]
 
 `generate` is so slow that it gets fewer samples of each prompt (--plain-samples): a rate does not need as many.
 

@@ -4,7 +4,7 @@ The first three exercises of each language are judged with their examples. "Same
 what was prepared, in a temporary directory and without a sandbox. The "usual way" has nothing that was built before.
 
     halo-forge data prepare DIRECTORY
-    python benchmarks/exercism.py DIRECTORY >>benchmarks/RESULTS.md
+    python benchmarks/exercism.py DIRECTORY
 
 Limits: the examples run with your own rights. Each is measured once, and halo-forge's one run of a reference before a
 problem's first answer is not counted. Java's usual way is plain javac and JUnit, because Gradle needs a network.

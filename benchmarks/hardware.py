@@ -1,6 +1,6 @@
 """What measuring costs: CPU time of the sampler's thread, alone and beside many processes and threads.
 
-    python benchmarks/hardware.py >>benchmarks/RESULTS.md
+    python benchmarks/hardware.py
 
 Limits: reading GPUs costs what their driver takes, so on a machine without one this is the rest.
 """

@@ -4,7 +4,7 @@ Two runs are written as the store writes them, with answers made from the refere
 line changed or missing, with the verdicts that such answers get. The times are those of the whole process, and in
 headless Chromium from the navigation to a list that can be used.
 
-    python benchmarks/html_report.py >>benchmarks/RESULTS.md
+    python benchmarks/html_report.py
 """
 
 from __future__ import annotations

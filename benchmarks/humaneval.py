@@ -6,7 +6,7 @@ workers, each in a new process that says how long it took once it had imported w
 that a machine that becomes busy slows both down.
 
     git clone https://github.com/openai/human-eval && pip install -e human-eval
-    python benchmarks/humaneval.py >>benchmarks/RESULTS.md
+    python benchmarks/humaneval.py
 
 Limits: `the work itself` is the CPU time of parsing and executing solution and tests in an interpreter that is running
 already, a lower bound for whoever starts or forks anything.

@@ -7,7 +7,7 @@ and on request a SandboxFusion that already runs.
 The answers are the solutions of the set `composed`, each different by a comment. Callers are threads that wait for
 their reward. All rewards take turns, so that a machine that becomes busy slows all of them down.
 
-    python benchmarks/judge.py >>benchmarks/RESULTS.md
+    python benchmarks/judge.py
 """
 
 from __future__ import annotations

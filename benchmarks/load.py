@@ -4,7 +4,7 @@ Half of the samples are Python, half C++. Each does a fixed amount of work, work
 of them a share of the time limit that must pass, every tenth clearly more than the limit. A verdict that is not the
 same both times is a flip, and there must be none.
 
-    python benchmarks/load.py >>benchmarks/RESULTS.md
+    python benchmarks/load.py
 
 Limits: work is measured in CPU time, and CPUs that share a core, a cache or a frequency make the same work take
 more of it; how much more is what the last column says.

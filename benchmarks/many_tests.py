@@ -4,7 +4,7 @@ The peer starts `python -I -S`, or the compiled C++ program, for each test, with
 timeout. It compiles with the flags that halo-forge uses. Both sides have two workers and take turns, so that a machine
 that becomes busy slows both down. All answers are right and differ by a comment, so every test is run.
 
-    python benchmarks/many_tests.py >>benchmarks/RESULTS.md
+    python benchmarks/many_tests.py
 """
 
 from __future__ import annotations

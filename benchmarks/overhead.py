@@ -4,7 +4,7 @@ For each language whose tools are here a small right program is judged again and
 own: in the strict sandbox as halo-forge uses it, in the strict sandbox without the processes that are kept ready, and
 without any (`--unsafe`). The three take turns, so that a machine that becomes busy slows all of them down.
 
-    python benchmarks/overhead.py >>benchmarks/RESULTS.md
+    python benchmarks/overhead.py
 
 Limits: one worker, programs that do nothing. Compilers and interpreters start as quickly as on a machine that has them
 in its memory.

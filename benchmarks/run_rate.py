@@ -3,7 +3,7 @@
 The engine alone and the whole command take turns with the same requests (the demo problems, judged by gcc), so that a
 machine that becomes busy slows both down.
 
-    python benchmarks/run_rate.py DIRECTORY >>benchmarks/RESULTS.md
+    python benchmarks/run_rate.py DIRECTORY
 
 Limits: on a machine without a GPU both halves want the same CPUs. The rate is that of generating; judging what is
 left over comes behind it, and the wall time of the whole is told too.

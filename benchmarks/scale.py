@@ -1,6 +1,6 @@
 """What 100,000 samples cost `benchmark score` itself: memory, seconds until a stopped run resumes, seconds of metrics.
 
-    python benchmarks/scale.py >>benchmarks/RESULTS.md
+    python benchmarks/scale.py
 
 Two files of the same size are scored by the real command line. In one every program is another one, and a plug-in that
 only looks at them stands in for the judge, so that what is measured is everything around judging. In the other each

@@ -45,8 +45,8 @@ def bash(command: str) -> Body:
 
 
 def is_probe(body: Body) -> bool:
-    """Whether a request tests tool calls, and belongs to no episode."""
-    return bool(body["messages"][0]["role"] != "system")
+    """Whether a request tests tool calls or counts tokens, and belongs to no episode."""
+    return bool(body["messages"][0]["role"] != "system" or body.get("max_tokens") == 1)
 
 
 def step_number(body: Body) -> int:

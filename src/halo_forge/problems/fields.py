@@ -154,7 +154,7 @@ _LEADING_COMMENTS = re.compile(
     r"""(?:\s+|(?:\#|//).*|/\*(?s:.*?)(?:\*/|\Z)|[rR]?(?P<quote>"{3}|'{3})(?s:.*?)(?:(?P=quote)|\Z))*+"""
 )
 _CODE_LINE = re.compile(  # such as "<?php", "x = 1", "def f(", "import a" or "int f(int a)"
-    r"(?:<\?|@|\w+ *=[^=])|.*[{;(\[]$|(?:async +)?(?:def|class) +\w+ *[(:]"
+    r"(?:<\?|@|(?:const )?\w+ *=[^=])|.*[{;(\[]$|(?:async +)?(?:def|class) +\w+ *[(:]"
     r"|(?:import|package) +[\w.\"]+(?:$| as |,)|from +[\w.]+ +import |(?:pub +)?(?:fn|func|function) +\w+ *[(<]"
     r"|(?:[a-z][\w:<>*&]* +){1,3}[*&]?\w+\(.*\)\s*$"
 )

@@ -90,10 +90,12 @@ def load() -> ProblemSet:
 def to_problem(record: Record, source: Source) -> Problem:
     if "entry_point" not in record.data and record.data.get("suffix") is None:
         record = replace(record, data=record.data | _implied_keys(checked(HumanEvalXRecord, record, source)))
+    elif isinstance(setup := record.data.get("test_setup"), str) and isinstance(record.data.get("test"), str):
+        record = replace(record, data=record.data | {"test": setup + record.data["test"]})  # HumanEvalPack's Go
     fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     language = _language(fields)
     if record.data.keys() >= _MCEVAL_KEYS:
-        fields = _with_stripped_space(fields, language)
+        fields = _as_mceval_runs_it(fields, language)
     elif language is Language.PYTHON and not defines_check(fields.test):
         advice = "correct the suite, or add the key 'language' if it is not Python"
         raise source.invalid(f"'test' does not define check(candidate); {advice}", record)
@@ -115,8 +117,10 @@ def to_problem(record: Record, source: Source) -> Problem:
     return with_suffix(replace(problem, concept=concept), fields.suffix, record, source)
 
 
-def _with_stripped_space(fields: HumanEvalRecord, language: Language) -> HumanEvalRecord:
-    """Restore the space between a prompt and its solution, which McEval has stripped, where the language needs it."""
+def _as_mceval_runs_it(fields: HumanEvalRecord, language: Language) -> HumanEvalRecord:
+    """Add what McEval's rows leave to its runner: an implicit import of .NET, and the space before a solution."""
+    if language is Language.CSHARP:
+        return fields.model_copy(update={"test": f"using System.Linq;\n{fields.test}"})
     if language not in (Language.PYTHON, Language.BASH) or fields.prompt.endswith("\n"):
         return fields
     solution = fields.canonical_solution

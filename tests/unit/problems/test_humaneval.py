@@ -145,3 +145,9 @@ def test_a_prompt_with_its_completion_loses_a_later_function_that_was_cut() -> N
     (problem,) = load_problems("humaneval", 1).problems
     cut = Sample(problem.id, 0, f"{problem.reference_program}\n\ndef other(numbers:")
     assert str(extract_program(problem, cut)).strip() == str(problem.reference_program).strip()
+
+
+def test_the_set_up_of_tests_is_read_beside_an_entry_point(tmp_path: Path) -> None:
+    record = {"task_id": "Go/1", "prompt": "func F() {\n", "entry_point": "F", "test": "func TestF(t *testing.T) {}"}
+    (problem,) = load_problems(write(tmp_path / "go.jsonl", record | {"test_setup": 'import "testing"\n'})).problems
+    assert problem.tests == 'import "testing"\nfunc TestF(t *testing.T) {}'

@@ -225,7 +225,8 @@ class JoinedTests:
 
 def _ends_with_signature(problem: Problem) -> bool:
     """Whether the prompt ends with the header of the tested function, without its opening brace."""
-    header = rf"(?<![\w$]){re.escape(problem.entry_point or '')}\s*(?:<[^(){{}};]*>)?\([^{{}};]*\)[^{{}};\n]*\s*\Z"
+    name = rf"(?<![\w$]){re.escape(problem.entry_point or '')}\s*(?:=\s*(?:async\s*)?(?:function\s*)?)?"
+    header = rf"{name}(?:<[^(){{}};]*>)?\([^{{}};]*\)[^{{}};\n]*\s*\Z"
     return bool(problem.entry_point and re.search(header, without_literals(problem.prompt, problem.language)))
 
 

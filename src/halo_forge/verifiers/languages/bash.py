@@ -61,9 +61,9 @@ def _join_with_tests(parts: ProgramParts) -> Program:
     answer = complete_function(parts) if parts.is_completion else parts.answer
     sourced = parts.solution_files({match[1] for match in _SOURCE.finditer(tests)})
     tests = _SOURCE.sub(lambda match: ":" if match[1] in sourced else match[0], tests)  # the wrappers load the answer
-    if parts.entry_point is None or not _NAME.fullmatch(parts.entry_point):
+    if answer and not _NAME.fullmatch(parts.entry_point or ""):  # without an answer, only the tests are checked
         raise JudgeError("tests for bash need an 'entry_point', the name of the function")
-    wrapper = _WRAPPER.format(name=parts.entry_point, answer=_ANSWER)
+    wrapper = _WRAPPER.format(name=parts.entry_point, answer=_ANSWER) if parts.entry_point else ""
     own_exit = _OWN_EXIT.format(marker=parts.marker)
     test_script = f"{_FAIL_ON_COMPARISON}{own_exit}{wrapper}{tests}\nprintf '%s\\n' {parts.marker}\n"
     return Program(answer, SourceNames(_ANSWER), extra_files={_TESTS: test_script})
