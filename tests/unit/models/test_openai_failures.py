@@ -125,7 +125,7 @@ def test_a_finish_reason_may_say_that_the_context_is_full(word: str) -> None:
 
 def test_requests_that_overflow_a_shared_context_are_sent_apart() -> None:
     def act(number: int, body: Body) -> Act:
-        is_alone = server._at_once == 1
+        is_alone = server.at_once == 1
         return replace(right(number, body) if is_alone else FAILURES["llama-server's full context"], after_s=0.02)
 
     with serving(act) as server:
