@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.cache import cache_root
-from halo_forge.results.raft_run import BETTER, WORSE
+from halo_forge.results.raft_run import BETTER, WORSE, read_run
 
 HERE = Path(__file__).parent
 
@@ -39,6 +39,8 @@ def _kept(name: str, directory: Path) -> Any:
 
 def _rows(name: str, summary: Any) -> None:
     tests = {"greedy ": summary["greedy"], "": summary["test"]}
+    if read_run(summary).tests_greedily:
+        del tests["greedy "]
     for prefix, test in tests.items():
         against_base = test["differences"]["final - baseline"]
         against_sham = test["differences"].get("final - sham", {})
