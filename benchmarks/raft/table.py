@@ -31,7 +31,7 @@ def main(words: list[str]) -> None:
 
 def _kept(name: str, directory: Path) -> Any:
     text = (directory / "summary.json").read_text()
-    for private in (str(cache_root().parent), os.path.abspath(directory.parent), os.path.expanduser("~")):
+    for private in ("~/.cache", str(cache_root().parent), os.path.abspath(directory.parent), os.path.expanduser("~")):
         text = text.replace(private, "…")
     (HERE / f"{name}.json").write_text(text)
     return json.loads(text)
