@@ -3,11 +3,13 @@
 import asyncio
 import json
 import sys
+from collections.abc import Callable
 from types import SimpleNamespace
 
 from halo_forge import HaloForgeError, rewards
 
-TRAINERS = {  # OpenRLHF's function needs torch; its route is /get_reward
+# OpenRLHF's function needs torch; its route is /get_reward.
+TRAINERS: dict[str, Callable[[str, str], object]] = {
     "TRL": lambda answer, tests: rewards.code_reward(prompts=[""], completions=[answer], tests=[tests])[0],
     "verl": lambda answer, tests: rewards.compute_score("code", answer, tests),
     "slime": lambda answer, tests: asyncio.run(

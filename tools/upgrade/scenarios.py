@@ -45,7 +45,7 @@ class Version:
 
     def benchmark(self, *words: str) -> int | str:
         """The exit status of a command."""
-        command = [self.environment / "bin/halo-forge", "benchmark", *words]
+        command = [f"{self.environment}/bin/halo-forge", "benchmark", *words]
         variables = os.environ | {"OPENAI_API_KEY": services.KEY}
         try:
             done = subprocess.run(
@@ -108,16 +108,17 @@ def gates(baseline: Writer, options: str, version: Version, older: Version) -> F
 
 
 def reward_functions(version: Version, _older: Version) -> Facts:
-    command = [version.environment / "bin/python", "-P", Path(__file__).with_name("call_rewards.py")]
+    command = [f"{version.environment}/bin/python", "-P", str(Path(__file__).with_name("call_rewards.py"))]
     done = subprocess.run(
         command, input=json.dumps(_ANSWERS), cwd=version.folder, capture_output=True, text=True, check=True
     )
-    return json.loads(done.stdout)
+    return dict(json.loads(done.stdout))
 
 
 def routes(version: Version, _older: Version) -> Facts:
-    command = [version.environment / "bin/halo-forge", "serve", "--port", "0", "--workers", "1"]
+    command = [f"{version.environment}/bin/halo-forge", "serve", "--port", "0", "--workers", "1"]
     with subprocess.Popen(command, cwd=version.folder, stderr=subprocess.PIPE, text=True) as process:
+        assert process.stderr is not None
         try:
             url = next(found[0] for line in process.stderr if (found := re.search(r"http://[\d.]+:\d+", line)))
             return _facts_of_routes(url)

@@ -15,7 +15,7 @@ from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingS
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource
 from halo_forge.problems import load_problems
-from halo_forge.runs import model_request, opened_model, opening_notes
+from halo_forge.runs import opened_model, opening_notes
 from halo_forge.runs.execute import execute
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import open_judging
@@ -111,7 +111,7 @@ def test_a_run_keeps_the_fallback_engine_that_it_started_with(
 ) -> None:
     second = FakeEngine(ModelInfo("fake", "fake.bin", "second", "2.0")).install(monkeypatch)
     source = ModelSource("fake", "scripted", why="a test", otherwise="second")
-    monkeypatch.setattr(model_request, "find_model", lambda model, engine: source)
+    monkeypatch.setattr("halo_forge.runs.spec.find_model", lambda model, engine: source)
     engine.load_error = EngineUnfit("no such layer")
 
     result, events = run(samples=1)
@@ -145,7 +145,7 @@ def test_an_unfit_engine_is_not_tried_again_for_the_template_of_fill_in_the_midd
     second = FakeEngine(ModelInfo("fake", "fake.bin", "second", "2.0")).install(monkeypatch)
     vars(second).update(known_tokens=lambda tokens: fim.tokens_of("qwen"))
     source = ModelSource("fake", "scripted", why="a test", otherwise="second")
-    monkeypatch.setattr(model_request, "find_model", lambda model, engine: source)
+    monkeypatch.setattr("halo_forge.runs.spec.find_model", lambda model, engine: source)
     write_problems("a", prompt="echo ", suffix="\n")
     assert run(samples=1)[1].notes[0] == "engine second (2.0): scripted could not"
     assert (len(attempts), second.settings.fim_template) == (1, "qwen")

@@ -391,6 +391,8 @@ class Requester:
                     self.checks.context = rejected.context or self.checks.context
                 elif rejected.is_about_text or self._adapt_format(request.prompt, fmt, rejected):
                     raise
+                elif rejected.is_shared_context_full and self._client.open_requests:
+                    raise  # beside other requests, a control request would pass or fail by chance
                 if not await limit.adapt(rejected):
                     raise
 

@@ -312,9 +312,8 @@ class LoraTrainer:
         free = self._free_memory()
         dtype = "float32" if size * torch.float32.itemsize <= free else stored_dtype_name(self.config)
         has_grown = dtype == "float32" or self.settings.load_in_4bit
-        device = (
-            "cpu" if has_grown and size * getattr(torch, dtype).itemsize > free else self.device
-        )  # it may have more
+        is_too_large = has_grown and size * getattr(torch, dtype).itemsize > free
+        device = "cpu" if is_too_large else self.device  # main memory may be larger
         return adapters.with_adapter(load(self.weights, device, dtype), self.job.place / ADAPTER)
 
     def load_saved(self) -> None:
