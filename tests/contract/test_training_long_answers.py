@@ -13,6 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+
+pytest.importorskip("trl", reason="training is not installed (trl)")
+
 import torch
 import transformers
 from safetensors.torch import load_file

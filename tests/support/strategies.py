@@ -44,7 +44,7 @@ def _real_files() -> Iterator[tuple[list[dict[str, Any]], bytes]]:
     places = [resources.files("halo_forge.problems") / "data", folder]
     for place in places:
         for path in place.iterdir() if place.is_dir() else ():
-            if ".json" not in path.name:
+            if ".json" not in path.name or path.name == "livecodebench-days.json":
                 continue
             content = path.read_bytes()
             plain = gzip.decompress(content) if content.startswith(b"\x1f\x8b") else content

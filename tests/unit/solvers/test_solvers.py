@@ -27,7 +27,7 @@ from support.serving import Act, Body, answer, serving
 
 def test_engines_know_nothing_of_agents() -> None:
     files = Path(models.__file__).parent.rglob("*.py")
-    knows = re.compile('agent(?!_message")|episode', re.IGNORECASE)  # "agent_message" is a type of OpenAI's API
+    knows = re.compile('(?<!"user-)agent(?!_message")|episode', re.IGNORECASE)  # a header, and a type of OpenAI's API
     assert [file.name for file in files if knows.search(file.read_text())] == []
 
 
