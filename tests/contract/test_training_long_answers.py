@@ -132,6 +132,9 @@ def test_the_plan_knows_that_a_model_thinks_by_default(base: Path, tmp_path: Pat
     assert generated[0] == generated[1] != generated[2]
     assert ["greedy" in full_text(plan) for plan in (default, off)] == [False, True]
 
+    bounded = dry_run(RaftSpec(model=base, max_length=32, **options), ignore, NEVER)
+    assert "--max-length 32 may leave out many examples" in full_text(bounded)
+
     taught = RaftSpec(model=base, thinking=False, teacher=base, teacher_option=["engine=transformers"], **options)
     assert "--thinking on keeps it" in full_text(dry_run(taught, ignore, NEVER))
     assert not any(tmp_path.iterdir())

@@ -80,7 +80,7 @@ def limited_server(
     traits: Limited, version: Version, _older: Version, *, thinking: int = 5, options: str = "", **listed: object
 ) -> Facts:
     version.write_problems(4, thinking)
-    with serving(traits, **listed) as server:
+    with serving(traits, paths=("/v1/chat/completions",), **listed) as server:
         return version.measure(server, *options.split())
 
 

@@ -39,7 +39,7 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet:
     records = _records(release, needed, source, selection) if download is None else _stand_ins(needed, selection)
     problems = build_set(name.replace(":", "-"), release.repository, records, livecodebench.FORMAT, source, selection)
     notes = problems.notes if wider is None else (*problems.notes, wider)
-    is_part = selection.limit is not None or selection.needed is not None
+    is_part = len(problems.problems) < _count(needed, selection)
     dates = {} if download is not None and is_part else problems.dates  # the order within a file is not known
     return replace(problems, revision=release.revision, notes=notes, download=download, dates=dates)
 
@@ -81,7 +81,8 @@ def _wider_release(name: str, selection: Selection) -> str | None:
     counts = (
         f"{name} has {count} problems of these dates, and release_v{number} has {_count(every[:number], selection)}"
     )
-    return f"{counts}; for those, give --prompts {NAME}:release_v{number} {options}"
+    unless = f"unless your card says v{last}" if count and not lacks_earlier else "for those"
+    return f"{counts}; {unless}, give --prompts {NAME}:release_v{number} {options}"
 
 
 def _records(release: HubSet, needed: list[str], source: Source, selection: Selection) -> Iterator[Record | None]:

@@ -54,7 +54,7 @@ def _training_rows(plan: DryRun, training: TrainingPlan) -> Iterator[_Row]:
 
 def _note_rows(plan: DryRun) -> Iterator[_Row]:
     if any(run.engine.may_exceed_limit for run in plan.runs):
-        yield "limit", "if the service throttles the default token limit, it decides the length; --max-tokens binds it"
+        yield "limit", "a service that throttles the default limit decides the length; --max-tokens sets a hard limit"
     yield from (("note", note) for note in plan.notes)
 
 

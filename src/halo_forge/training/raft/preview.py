@@ -306,4 +306,9 @@ def _with_estimates(
     thinks, teacher = tokenizer.thinking_marks is not None, setup.unpaid_teacher
     work = expected_work(setup.plan, setup.parts.train, planned, disk, shape.context, thinks=thinks)
     notes = () if teacher is None else tuple(teacher_notes(tokenizer, teacher))
-    return replace(planned, notes=notes, training=estimate(work, shape, Device.here(), trial))
+    training = estimate(work, shape, Device.here(), trial)
+    if (bound := work.settings.max_length) is not None and bound < work.long_example:
+        usual = f"a prompt with a long answer has about {work.long_example:,} tokens"
+        warning = f"--max-length {bound} may leave out many examples, or all: {usual}"
+        training = replace(training, warnings=(*training.warnings, warning))
+    return replace(planned, notes=notes, training=training)
