@@ -30,6 +30,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Add the marks that follow from other marks, from fixtures and from the lists."""
     cases: Counter[str] = Counter()
     for item in items:
+        if item.nodeid.startswith(listed("nightly")):
+            item.add_marker("nightly")
         if (repeats := item.get_closest_marker("repeats")) and not item.get_closest_marker("nightly"):
             test = item.nodeid.partition("[")[0]
             cases[test] += 1

@@ -6,8 +6,8 @@ has not set min-p, a tiny min-p is applied first, which needs only one compariso
 
 from __future__ import annotations
 
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.models.base import SamplingSettings
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import JSONObject
 
 # Relative to the most probable token. Even a million such tokens together vanish in the rounding of float32.

@@ -32,6 +32,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from halo_forge._util.closing import on_failure
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError, SandboxError, last_line
 from halo_forge.sandbox.base import WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
 from halo_forge.sandbox.bubblewrap_mounts import mount_arguments
@@ -45,7 +46,6 @@ from halo_forge.sandbox.environment import (
     pipe,
     prlimit_command,
     rlimits,
-    speedups_enabled,
 )
 from halo_forge.sandbox.seccomp import filter_program
 from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper, status_number

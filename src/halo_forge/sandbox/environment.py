@@ -272,12 +272,3 @@ class UidSlots:
             else:
                 return slot, fd
         raise JudgeError(f"all {MAX_UIDS} sandbox user ids are in use")
-
-
-def speedups_enabled() -> bool:
-    """Whether judging may use optimisations that change no verdict. ``HALO_FORGE_SPEEDUPS=off`` disables them.
-
-    These are: forking a prestarted process for each program instead of starting a new sandbox; precompiled headers; and
-    caching the files that a toolchain needs for every program.
-    """
-    return os.environ.get("HALO_FORGE_SPEEDUPS") != "off"

@@ -26,9 +26,9 @@ from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path, cached_directory, evict, lock_directory, remove_directory
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import Command
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.headers import PREFIX_HEADER, Headers, build_header, is_up_to_date, may_affect_linker

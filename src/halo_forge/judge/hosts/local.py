@@ -16,11 +16,11 @@ from functools import partial
 from typing import Any
 
 from halo_forge._util.remote import RemoteObject
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.judge.hosts.host import Host
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU, HostHandle
 from halo_forge.sandbox.base import AUTO, Tier
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.registry import Tasks
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Problem

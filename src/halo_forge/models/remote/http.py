@@ -24,6 +24,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge._util.verbose import show
 from halo_forge.errors import EngineError
 from halo_forge.models.remote import connection
@@ -42,7 +43,6 @@ from halo_forge.models.remote.failures import (
     reports_loop,
 )
 from halo_forge.models.remote.plain_events import PlainEvent, plain_event
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import JSONObject
 
 T = TypeVar("T")

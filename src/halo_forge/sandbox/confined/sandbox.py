@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError, SandboxError, convert_errors, last_line
 from halo_forge.sandbox.base import WORKDIR, Command, Tier, Volume, VolumeSession, Zygote
 from halo_forge.sandbox.confined import calls
@@ -25,7 +26,6 @@ from halo_forge.sandbox.environment import (
     UidSlots,
     find_tool,
     judge_errors,
-    speedups_enabled,
 )
 from halo_forge.sandbox.spawned import become_subreaper
 from halo_forge.sandbox.supervise import Gauge, supervise

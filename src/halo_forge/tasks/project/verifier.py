@@ -17,11 +17,12 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 
 from halo_forge._util.cache import cache_path, cached_directory
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.answers.edits import edited_files, recaps
 from halo_forge.answers.extract import Refusal
 from halo_forge.errors import JudgeError, convert_errors, quote
 from halo_forge.sandbox.base import Command, ResourceLimits
-from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
+from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.dependencies import packages_of, store
 from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError

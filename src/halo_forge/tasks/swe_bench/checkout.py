@@ -16,9 +16,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
 from halo_forge._util.scripts import shell_script
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError, convert_errors, last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
-from halo_forge.sandbox.environment import PATH, speedups_enabled
+from halo_forge.sandbox.environment import PATH
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.swe_bench import script

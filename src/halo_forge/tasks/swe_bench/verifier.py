@@ -18,10 +18,10 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.answers.edits.changes import BadEdit
 from halo_forge.errors import JudgeError, UserError, closest, convert_errors, pluralise, quote, stop_if_cancelled
 from halo_forge.sandbox.base import ResourceLimits
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.patches import change_files
 from halo_forge.tasks.swe_bench import cache, checkout, logs, predictions, script

@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from itertools import takewhile
 
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.sandbox.base import PAYLOAD_FD, Command, ResourceLimits
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Case, Execution, Problem
 from halo_forge.verifiers.inside.batch import HEADER, MAX_BYTES
 from halo_forge.verifiers.safe_errors import is_public_case

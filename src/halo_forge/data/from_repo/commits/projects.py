@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
 
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.data.from_repo.commits.change import language_of
 from halo_forge.data.from_repo.commits.incremental import IncrementalVerifier
 from halo_forge.data.from_repo.commits.suites import CommandSet, Suites
@@ -16,7 +17,6 @@ from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.errors import ToolchainError, UserError, stop_if_cancelled
 from halo_forge.problems.projects.commits import commit_project
 from halo_forge.sandbox.base import Tier
-from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.opening import OpenJudge
 from halo_forge.types import Problem
