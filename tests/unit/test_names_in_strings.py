@@ -20,7 +20,7 @@ NO_MODULES = {  # file names, groups of entry points, and a tracker's tag
     *("halo_forge.json", "halo_forge.jsonl", "halo_forge.yaml"),
     *("halo_forge.engines", "halo_forge.formats", "halo_forge.id"),
 }
-EXTRAS = ("torch", "transformers", "ray", "inspect_ai", "nemo_gym", "aiohttp", "vllm", "openvino", "peft", "trl")
+EXTRAS = ("torch", "transformers", "ray", "inspect_ai", "nemo_gym", "fastapi", "vllm", "openvino", "peft", "trl")
 
 
 @pytest.fixture(scope="module")
