@@ -91,7 +91,7 @@ class Relay(SimpleResourcesServer):
             headers["Authorization"] = f"Bearer {token}"
         cookies = {COOKIE: request.session[COOKIE]} if COOKIE in request.session else {}
         try:
-            response = await get_global_aiohttp_client().post(
+            response: ClientResponse = await get_global_aiohttp_client().post(
                 url, data=json.dumps(body), headers=headers, cookies=cookies
             )
             text = await response.text()
