@@ -50,9 +50,10 @@ def test_the_order_of_the_candidates_changes_nothing(
 
 @given(MANY, RULES)
 def test_every_candidate_is_kept_or_counted_once(many: list[TrainingCandidate], rules: SelectionRules) -> None:
-    for found in (chosen(many, rules), select_randomly(many, rules.per_problem, rules.seed)):
-        assert len(found.kept) + sum(found.dropped.values()) == len(many)
-        assert len(set(found.kept)) == len(found.kept)
+    best = chosen(many, rules)
+    assert len(set(best.kept)) == len(best.kept)
+    for found in (best, select_randomly(many, rules.per_problem, rules.seed)):
+        assert len(set(found.kept)) + sum(found.dropped.values()) == len(many)
         assert set(found.kept) <= set(many)
 
 
@@ -84,7 +85,8 @@ def test_the_sham_never_looks_at_a_verdict(many: list[TrainingCandidate], count:
     assert [c.sample for c in seen.kept] == [c.sample for c in unseen.kept]
     assert seen.dropped == unseen.dropped
     ended = sum(c.sample.finish_reason is FinishReason.STOP for c in many)
-    assert len(seen.kept) == min(count, ended)
+    assert len(seen.kept) == (count if ended else 0)
+    assert len(set(seen.kept)) == min(count, ended)  # it repeats samples only if there are too few
     assert seen.dropped[Dropped.OVER_CAP] == max(0, ended - count)
 
 
