@@ -142,7 +142,8 @@ class RequestLimit:
         if room >= self._wanted or self.value() != room:
             return False
         is_silent = self.fmt.model.kind.overflow is Overflow.CUTS_PROMPT
-        return is_silent or not self._is_default or room < self._known_prompt_tokens()
+        is_continued = self.prompt.written_tokens > 0  # the estimate's margin would grow with the answer
+        return is_silent or is_continued or not self._is_default or room < self._known_prompt_tokens()
 
     async def _count(self) -> None:
         if not self._is_counted:
