@@ -82,8 +82,9 @@ nightly: $(VENV)/installed-dev test-vllm-cuda
 	PYTHON=$(PYTHON) .ci/installs --trainers
 	$(MAKE) test-extras test-servers
 
+# Ruff's cache does not notice that an imported module has moved, which changes the order of imports.
 check: $(VENV)/installed-dev
-	$(BIN)/ruff check
+	$(BIN)/ruff check --no-cache
 	$(BIN)/ruff format --check
 	$(BIN)/lint-imports --no-logo
 	$(BIN)/mypy
@@ -106,7 +107,7 @@ picture: $(VENV)/installed-dev
 	$(BIN)/python -m tools.manual.picture $(patsubst %,$(RESULTS)/%.json,Llama-3.1-8B Qwen2.5-7B Llama-3.3-70B Qwen2.5-32B)
 
 format: $(VENV)/installed-dev
-	$(BIN)/ruff check --fix
+	$(BIN)/ruff check --no-cache --fix
 	$(BIN)/ruff format
 
 # -qq: errors alone. What is installed is written down in constraints.txt. --no-compile halves the time: Python compiles

@@ -19,9 +19,9 @@ from typing import Any
 
 import psutil
 import pytest
-from halo_forge._util.speedups import speedups_enabled
 
 import halo_forge as hf
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox

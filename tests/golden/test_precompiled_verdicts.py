@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from halo_forge._util.speedups import speedups_enabled
 from test_program_verdicts import CASES as PROGRAMS
 from test_verdicts import CASES, telling
 
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.answers.extract import extract_program
 from halo_forge.types import Language, Limits
 from halo_forge.verifiers.headers import leading_includes
