@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 import subprocess
@@ -13,6 +12,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+
+from support.running import write_lines
 
 pytest.importorskip("trl", reason="training is not installed (trl)")
 
@@ -58,11 +59,6 @@ def base(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def job_of(base: Path, place: Path, **settings: Any) -> Job:
     write_examples(place / "examples.jsonl", examples_of(LENGTHS))
     return Job(base, place / "examples.jsonl", place, replace(FOUR_STEPS, **settings))
-
-
-def write_lines(path: Path, rows: list[dict[str, Any]]) -> Path:
-    path.write_text("".join(json.dumps(row) + "\n" for row in rows))
-    return path
 
 
 @pytest.mark.parametrize("in_4_bits", [False, True])

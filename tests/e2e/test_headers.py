@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from e2e.conftest import CommandLine
@@ -50,3 +52,12 @@ def test_a_training_does_not_store_its_teachers_header() -> None:
     teacher = Teacher.of("http://localhost/v1", RunSettings(), parse_teacher_options([f"header=X-Team={TYPED}"]))
     assert teacher.settings.header == {"X-Team": TYPED}
     assert TYPED not in str(teacher.identity())
+
+
+@pytest.mark.engines("trl")
+def test_the_dry_run_of_a_training_sends_its_teachers_header(halo: CommandLine, small_file: Path) -> None:
+    with serving(key=TYPED) as server:
+        teacher = ("--teacher", server.url, "--teacher-option", f"header=Authorization=Bearer {TYPED}")
+        answer = halo("raft", "train", "-m", str(small_file), "-p", "composed:40", *teacher, "--dry-run")
+    assert answer.status == 0, answer.err
+    assert TYPED not in answer.out + answer.err

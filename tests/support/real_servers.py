@@ -24,6 +24,7 @@ import httpx
 import pytest
 
 from halo_forge._util.child import Child
+from halo_forge._util.network import tls_context
 from support.small_gguf import talkative_gguf
 
 THOUGHT = "Count first."
@@ -150,7 +151,8 @@ def started(command: Sequence[str], env: Mapping[str, str], port: int, folder: P
 
 def _answers(server: RealServer) -> bool:
     try:
-        reply = httpx.get(f"{server.root}/v1/models", headers=AUTHORIZED, trust_env=False, timeout=60)
+        url = f"{server.root}/v1/models"
+        reply = httpx.get(url, headers=AUTHORIZED, verify=tls_context(), trust_env=False, timeout=60)
     except httpx.TransportError:
         return False
     return reply.is_success

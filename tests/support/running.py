@@ -65,9 +65,11 @@ class Events(list[Event]):
         return [(event.total, event.generated, event.judged) for event in (events[0], events[-1])]
 
 
-def write_lines(file: str, rows: Iterable[JSONObject]) -> None:
-    Path(file).parent.mkdir(parents=True, exist_ok=True)
-    Path(file).write_text("".join(json.dumps(row) + "\n" for row in rows))
+def write_lines(file: str | Path, rows: Iterable[JSONObject]) -> Path:
+    path = Path(file)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("".join(json.dumps(row) + "\n" for row in rows))
+    return path
 
 
 def read_lines(file: str) -> list[JSONObject]:

@@ -9,6 +9,8 @@ from __future__ import annotations
 import functools
 import itertools
 import json
+import random
+import string
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import date
@@ -33,7 +35,7 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet:
     if not needed:
         days = _days_of(release.files)
         advice = "" if wider is None else f"; {wider}"
-        raise source.invalid(f"no problem is of these dates; they go from {min(days)} to {max(days)}{advice}")
+        raise source.invalid(f"no problem is within these dates; the set goes from {min(days)} to {max(days)}{advice}")
 
     download = _download(release, needed, selection) if selection.is_preview else None
     records = _records(release, needed, source, selection) if download is None else _stand_ins(needed, selection)
@@ -106,8 +108,12 @@ def _download(release: HubSet, needed: list[str], selection: Selection) -> Downl
 
 def _stand_ins(needed: list[str], selection: Selection) -> Iterator[Record]:
     """Records with the real dates and a question of the mean length, which is all that a plan needs."""
-    days = list(filter(selection.covers, _days_of(needed)))
-    ids = sorted(selection.needed or (f"unknown-{number}" for number in range(len(days))))
-    for number, (name, day) in enumerate(zip(ids, itertools.cycle(days)), 1):
-        question = {"question_id": name, "question_content": name.ljust(_MEAN_QUESTION_CHARS, "?")}
-        yield Record(number, question | {"contest_date": str(day), "public_test_cases": [{"input": "", "output": "?"}]})
+    named = ((f"{file}-{number}", day) for file in needed for number, day in enumerate(_calendar()[file]))
+    days = {name: day for name, day in named if selection.covers(day)}
+    for number, (name, day) in enumerate(
+        zip(sorted(selection.needed or ()) or days, itertools.cycle(days.values())), 1
+    ):
+        # A training would take questions that differ only in their numbers for variants of one problem.
+        text = "".join(random.Random(name).choices(f"{string.ascii_lowercase} ", k=_MEAN_QUESTION_CHARS))
+        question = {"question_id": name, "question_content": text, "contest_date": str(day)}
+        yield Record(number, question | {"public_test_cases": [{"input": "", "output": "?"}]})

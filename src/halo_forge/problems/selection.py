@@ -78,7 +78,7 @@ def _parse_date_range(option: str, text: str) -> tuple[date, date]:
                 return day, day
             _, days_in_month = calendar.monthrange(year, month)
             return date(year, month, 1), date(year, month, days_in_month)
-    raise ProblemFileError(f"{option} {quote(text)} is no date; write a day such as 2025-01-31, or a month: 2025-01")
+    raise ProblemFileError(f"{option} {quote(text)} is not a date; write a day such as 2025-01-31, or a month: 2025-01")
 
 
 class Selector:
@@ -135,7 +135,7 @@ class Selector:
         if not chosen:
             first = min(self._dates)
             last = max(self._dates)
-            raise self._source.invalid(f"no problem is of these dates; they go from {first} to {last}")
+            raise self._source.invalid(f"no problem is within these dates; the set goes from {first} to {last}")
         return chosen
 
     def _rank(self, position: int) -> int:
@@ -159,5 +159,5 @@ class Selector:
             return date.fromisoformat(without_time)
         except (ValueError, OverflowError, OSError):
             raise self._source.invalid(
-                f"{key!r} is no date: {quote(str(value))}; write it as 2025-01-31", record
+                f"{key!r} is not a date: {quote(str(value))}; write it as 2025-01-31", record
             ) from None

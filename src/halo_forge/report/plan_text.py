@@ -44,7 +44,7 @@ def _joined(paragraphs: list[list[_Row]]) -> str:
 def _training_rows(plan: DryRun, training: TrainingPlan) -> Iterator[_Row]:
     yield from estimate_rows(training)
     if plan.runs:
-        yield from _disk_rows(plan)
+        yield from sorted(_disk_rows(plan), key=lambda row: row[0] != "disk")  # next to the line on the models
         yield from _token_rows(plan)
     of_runs = (row for run in plan.runs for row in _run_rows(run))
     yield from dict.fromkeys(row for row in of_runs if row[0] in ("language", "at once", "engine", "WARNING"))

@@ -23,7 +23,7 @@ from halo_forge.runs.identity import stored_hashes, stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.runs.outputs import Outputs, result_file, to_human_eval
-from halo_forge.runs.resume import Resumption, started_run
+from halo_forge.runs.resume import Resumption
 from halo_forge.runs.reuse import reworded_problems
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.sample_origin import origin_of
@@ -31,6 +31,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
+from halo_forge.store.identity import started_run
 from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note

@@ -239,12 +239,8 @@ class Generation:
             is_chat=self._is_chat,
             needs_fresh=isinstance(spec, PhaseSpec),
         )
-        if (
-            limit <= USUAL_ANSWER_TOKENS
-            or request.solver.agent
-            or self._store.cut
-            or request.source.engine == "scripted"
-        ):
+        is_cheap = limit <= USUAL_ANSWER_TOKENS or request.source.engine == "scripted"
+        if is_cheap or request.solver.agent or self._store.cut:
             return generate
 
         first = [(missing.problem.id, missing.first_index) for missing in islice(self._missing(scope), FIRST_ANSWERS)]

@@ -45,11 +45,10 @@ from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hard
 from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
-from halo_forge.runs.resume import started_run
 from halo_forge.runs.reuse import is_judged_alike, run_differences
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
-from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity
+from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity, started_run
 from halo_forge.store.lines import decode_as, decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
 from halo_forge.store.tries import read_tries

@@ -15,10 +15,10 @@ from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import plan_episodes
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.planning import Workload
-from halo_forge.runs.resume import started_run
 from halo_forge.runs.token_limit import HigherLimit
 from halo_forge.store import RunStore
 from halo_forge.store.files import store_errors
+from halo_forge.store.identity import started_run
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.types import JSONObject, Sample, SampleKeys

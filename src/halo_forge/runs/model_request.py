@@ -26,7 +26,6 @@ from halo_forge.runs.judging import Judging
 from halo_forge.runs.outputs import result_file
 from halo_forge.runs.resume import (
     Resumption,
-    started_run,
     stored_default_limit,
     stored_gap_limit,
     stored_prompt_revision,
@@ -35,6 +34,7 @@ from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import RunSpec, StageSpec
 from halo_forge.solvers.base import Solver
 from halo_forge.store import RunFiles
+from halo_forge.store.identity import started_run
 from halo_forge.types import JSONObject, Problem, SamplingOverrides
 from halo_forge.types.events import Listener, Note
 

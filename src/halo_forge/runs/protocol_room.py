@@ -33,9 +33,9 @@ def with_room_to_think(
     if not request.has_protocols_limit or request.stored_run() or isinstance(engine, Sampler) or choice is None:
         return request
     protocol, settings = engine.settings.protocol, request.sampling
-    if (
-        protocol is None or protocol.answer_start or choice.style is not PromptStyle.CHAT
-    ):  # a prefill skips the thinking
+    if protocol is None or choice.style is not PromptStyle.CHAT:
+        return request
+    if protocol.answer_start:  # a prefill skips the thinking
         return request
 
     roomy = replace(settings.limit, think_room=thinking.THINKING_TOKENS)
@@ -46,9 +46,8 @@ def with_room_to_think(
     elif thinks is None and dry_run:
         listener(Note(f"note: if the model turns out to think, an answer may have {more}"))
     elif thinks is None:
-        thinks = _answers_with_thinking(
-            engine, prompt_for(request.chosen.selection.problems[0], engine.settings), cancel
-        )
+        first = prompt_for(request.chosen.selection.problems[0], engine.settings)
+        thinks = _answers_with_thinking(engine, first, cancel)
     if not thinks:
         return request
     listener(Note(f"note: the model thinks, so an answer may have {more}"))
@@ -60,9 +59,8 @@ def _always_thinks(model: OpenedModel) -> bool:
     if model.weights is not None:
         from halo_forge.models.transformers.load import read_prompt_tokenizer
 
-        return (
-            read_prompt_tokenizer(model.weights, model.request.sampling, model.weights.path).thinking_marks is not None
-        )
+        tokenizer = read_prompt_tokenizer(model.weights, model.request.sampling, model.weights.path)
+        return tokenizer.thinking_marks is not None
     if model.gguf_file is None:
         return False
     header = gguf.read_header(model.gguf_file)

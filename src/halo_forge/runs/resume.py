@@ -35,6 +35,7 @@ from halo_forge.store.identity import (
     join_differences,
     read_identity,
     resumed_identity,
+    started_run,
 )
 from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.ownership import read_document
@@ -44,13 +45,6 @@ from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.types import JSONObject, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import PROMPT_REVISION
-
-
-def started_run(files: RunFiles) -> JSONObject:
-    """The identity of the stored run; empty if there is none, or if it ended before its first sample."""
-    with store_errors(files.result):
-        stored = read_identity(files)
-        return stored if stored and files_with_work(files) else {}
 
 
 def start_over(spec: RunSpec) -> RunSpec:

@@ -455,10 +455,6 @@ class StageSpec(RunSpec, frozen=True):
 class PhaseSpec(RunSpec, frozen=True):
     """A phase of a training. Its seed is derived, so it is left out if a teacher's server refuses it."""
 
-    def source_of(self, model: str) -> ModelSource:
-        """Where `model` is, with the engine and the headers of these settings."""
-        return replace(find_model(model, self.engine), headers=self.header)
-
     def chosen_sampling(self) -> dict[str, str]:
         return {name: option for name, option in super().chosen_sampling().items() if name != "seed"}
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from halo_forge._util.truncate import excerpt
 from halo_forge.errors import StoreError
-from halo_forge.store.files import RunFiles, has_content
+from halo_forge.store.files import RunFiles, has_content, store_errors
 from halo_forge.store.lines import Times, decode_line
 from halo_forge.types import JSONObject
 
@@ -139,3 +139,10 @@ def _json_equal(a: Any, b: Any) -> bool:
     if isinstance(a, dict) and isinstance(b, dict):
         return not differences(a, b)
     return bool(a == b)
+
+
+def started_run(files: RunFiles) -> JSONObject:
+    """The identity of the stored run; empty if there is none, or if it ended before its first sample."""
+    with store_errors(files.result):
+        stored = read_identity(files)
+        return stored if stored and files_with_work(files) else {}

@@ -43,10 +43,9 @@ from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.identity import FORMAT, stored_hashes
 from halo_forge.runs.learned import learned_at, record_learned
 from halo_forge.runs.publish import STOPPED_EARLY_NOTE
-from halo_forge.runs.resume import started_run
 from halo_forge.runs.spec import ChatTestSpec, PhaseSpec, RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import read_identity
+from halo_forge.store.identity import read_identity, started_run
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.training import child

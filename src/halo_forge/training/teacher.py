@@ -19,6 +19,7 @@ from halo_forge.models.registry import ENGINES, EngineRequest, check_request
 from halo_forge.runs.fields import several
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles
+from halo_forge.store.identity import started_run
 from halo_forge.types import JSONObject, PromptStyle
 
 # The student's values for these would not fit another model, so the teacher starts from the defaults.
@@ -122,8 +123,6 @@ class Teacher:
 
     def prompt_style(self, student: PromptStyle, result: Path | None) -> PromptStyle:
         """How to ask the teacher. That of a base model gets its own style, unless its stored `result` has another."""
-        from halo_forge.runs.resume import started_run  # it needs Linux, and reading a result must not
-
         started = {} if result is None else started_run(RunFiles.of(result))
         is_replayed = self.model.startswith("scripted:")  # a file of answers has no style of its own
         if student is PromptStyle.CHAT or is_replayed or started.get("sampling", {}).get("prompt_style") == student:

@@ -33,10 +33,10 @@ def test_both_days_are_included_and_the_limit_applies_afterwards(contests: str) 
 @pytest.mark.parametrize(
     ("selection", "message"),
     [
-        ({"since": "01/02/2025"}, "--since '01/02/2025' is no date"),
-        ({"until": "2025-02-30"}, "--until '2025-02-30' is no date"),
+        ({"since": "01/02/2025"}, "--since '01/02/2025' is not a date"),
+        ({"until": "2025-02-30"}, "--until '2025-02-30' is not a date"),
         ({"since": "2025-02", "until": "2025-01"}, "is after --until"),
-        ({"since": "2026-01"}, "they go from 2024-07-31 to 2025-02-01"),
+        ({"since": "2026-01"}, "the set goes from 2024-07-31 to 2025-02-01"),
     ],
 )
 def test_dates_that_choose_nothing_are_refused(contests: str, selection: dict[str, str], message: str) -> None:

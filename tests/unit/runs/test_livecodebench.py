@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from importlib import resources
 from pathlib import Path
 
@@ -12,7 +13,10 @@ from huggingface_hub import constants
 from halo_forge.comparison.checks import remarks
 from halo_forge.problems import load_problems
 from halo_forge.problems.benchmarks import BENCHMARKS
+from halo_forge.training.raft.execute import dry_run
+from halo_forge.training.spec import FullSpec
 from halo_forge.types import JSONObject
+from halo_forge.types.events import ignore
 from halo_forge.verifiers.python.in_function import in_function
 from support.running import plan, refusal, run, write_lines
 from support.serving import serving
@@ -57,6 +61,15 @@ def test_a_dry_run_counts_a_window_and_fetches_nothing(
         (planned,) = plan(model=server.url, prompts=f"livecodebench:release_v{release}", since=since, until=until).runs
     assert (planned.problems, [one.size_bytes for one in planned.downloads]) == (count, [megabytes * 10**6])
     assert planned.dates[0].startswith(since)
+
+
+@pytest.mark.engines("trl")
+def test_the_dry_run_of_a_training_fetches_nothing_either(small_file: Path) -> None:
+    spec = FullSpec(model=small_file, prompts="livecodebench:v5", also_test=["livecodebench:v6"])
+    planned = dry_run(spec, ignore, threading.Event())
+    assert [one.size_bytes for one in planned.downloads] == [558 * 10**6, 134 * 10**6]
+    problems = {run.title: run.problems for run in planned.runs}
+    assert (problems["cycle 1: samples"], problems["final"], problems["final: livecodebench:v6"]) == (100, 50, 175)
 
 
 def test_skipped_files_do_not_change_a_random_draw(snapshot: Path) -> None:

@@ -196,9 +196,7 @@ class Requester:
             except RequestRejected as rejected:
                 if self._adapt_format(prompt, fmt, rejected):
                     continue
-                if rejected.is_shared_context_full and self._throttle.halve(
-                    limit, "overflow the context that they share"
-                ):
+                if rejected.is_shared_context_full and self._throttle.halve(limit, "overflow their shared context"):
                     continue
                 rejections += 1
                 if rejections == _REJECTIONS_BEFORE_OTHER_ECHO:

@@ -58,9 +58,8 @@ class ServerKind:
     overflow: Overflow = Overflow.MAY_REFUSE
     has_props: bool = False  # whether it has llama-server's route ``/props``
     card_keys: frozenset[str] = frozenset()  # the keys of its listed models, if ``owned_by`` does not identify it
-    sampling_switch: Mapping[str, object] = field(
-        default_factory=dict
-    )  # without these fields, it ignores a temperature
+    # the fields without which it ignores a temperature
+    sampling_switch: Mapping[str, object] = field(default_factory=dict)
     # the name for the model with which it was started. Under a listed name, it loads the weights without their adapter
     started_model: str | None = None
 

@@ -56,9 +56,9 @@ class Row:
         """An estimate for the longest sequence that a trainer makes of this row. Its tokenizer is not known."""
 
         def tokens_of(column: str) -> int:
-            return (
-                estimated_tokens(json.dumps(self.columns[column], ensure_ascii=False)) if column in self.columns else 0
-            )
+            if column not in self.columns:
+                return 0
+            return estimated_tokens(json.dumps(self.columns[column], ensure_ascii=False))
 
         answer = max(map(tokens_of, ("completion", "chosen", "rejected")))
         return tokens_of("tools") + (tokens_of("messages") or tokens_of("prompt") + answer)

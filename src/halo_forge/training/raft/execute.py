@@ -201,7 +201,7 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
     for file in map(str, filter(None, (spec.prompts, *further_sets, spec.agent_config, spec.agent_program))):
         if is_special_file(file):
             raise UserError(f"each phase reads {quote_path(file)} again, so it can't be a pipe; give a regular file")
-    problems = _choose_problems(spec, listener)
+    problems = _choose_problems(spec, listener, is_preview=dry_run)
     check_only = dry_run or bool(missing_packages())  # skip the slow set-up if training can't run anyway
     downloads: list[Download] = []
 
@@ -212,6 +212,8 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
             check_agent_program(spec, judging, _output(spec, model_name="MODEL"), start=start)
             if dry_run and spec.cluster is None:
                 downloads.extend(judging.tasks.downloads(judging.problems.problems))
+            if problem_set.download is not None:
+                downloads.append(problem_set.download)
             return judging.problems.problems
 
     faulty = {problem.hash: problem for one in problems.sets for problem in checked(one, spec) if problem.fault}
@@ -219,7 +221,7 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
     marked = (tuple(faulty.get(p.hash, p) for p in part) for part in (parts.train, parts.dev, parts.test))
     others = {}
     for name in map(str, spec.also_test if isinstance(spec, FullSpec) else ()):
-        other = load_problems(name)
+        other = load_problems(name, is_preview=dry_run)
         if _same_language(adapted := in_language_of(spec.verifier, other), problems):  # only then is --verifier used
             other = adapted
         reject_infilling_problems(other.problems, "--also-test")
@@ -341,15 +343,16 @@ def _run_cycles(
         close_session(paths)
 
 
-def _choose_problems(spec: _Spec, listener: Listener) -> _Problems:
+def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool) -> _Problems:
     """Load the problems, and split them into those to train on, to choose the cycle, and to test."""
     train_prompts = _separate_training_set(spec)
     name, only = str(spec.prompts), read_ids(spec.only)
-    main_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
+    load = partial(load_problems, is_preview=is_preview)
+    main_set = load(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
     sets = [in_language_of(spec.verifier, main_set)]
     if train_prompts is not None:
         assert isinstance(spec, FullSpec)
-        training_set = load_problems(train_prompts, only=read_ids(spec.train_only, "--train-only"))
+        training_set = load(train_prompts, only=read_ids(spec.train_only, "--train-only"))
         sets.append(in_language_of(spec.verifier, training_set))
 
     test_share = spec.test_share if isinstance(spec, FullSpec) and train_prompts is None else 0.0

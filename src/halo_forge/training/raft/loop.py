@@ -24,8 +24,8 @@ from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.inputs import id_file
-from halo_forge.runs.resume import started_run
 from halo_forge.store import RunFiles, files
+from halo_forge.store.identity import started_run
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker

@@ -259,8 +259,7 @@ def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRu
         style = teacher.prompt_style(style, None if setup.spec.fresh else paths.cycle(1).samples)
         settings = teacher.settings.model_copy(update={"prompt_style": style})
         with teacher_errors(ModelError, asked_with(style)):
-            teacher_source = find_model(teacher.model, settings.engine)
-            teacher_engine, missing = _plan_engine(plan, teacher_source, settings, parts.train)
+            teacher_engine, missing = _plan_engine(plan, settings.source_of(teacher.model), settings, parts.train)
         downloads += missing
     setup.check_steps()
 

@@ -89,12 +89,9 @@ class ProgramParts:
                 prompt += brace[0] if brace else "\n{"
                 code, is_completion = (code[brace.end() :], True) if brace else (code, False)
                 problem = replace(problem, prompt=prompt)
-        if (
-            prompt
-            and not is_completion
-            and sample.form is SampleForm.SOLUTION
-            and (body := as_function_body(problem, code)) is not None
-        ):
+
+        may_be_body = prompt and not is_completion and sample.form is SampleForm.SOLUTION
+        if may_be_body and (body := as_function_body(problem, code)) is not None:
             code, is_completion = body, True
         elif not is_completion and problem.entry_point is not None:
             name = re.compile(rf"\b{re.escape(problem.entry_point)}\b")
