@@ -111,7 +111,8 @@ def open_model(
     """Open the model's engine, and free it when the context ends."""
     with contextlib.ExitStack() as closing:
         model = _open(request, closing, listener, cancel, dry_run)
-        resumed = with_room_to_think(model, listener, cancel, dry_run=dry_run)
+        weights = model.weights or model.gguf_file
+        resumed = with_room_to_think(model.request, model.engine, weights, listener, cancel, dry_run=dry_run)
         resumed = resumed.with_stored_defaults()  # only now do we know a server's model, and so its stored run
         if resumed.sampling != model.request.sampling:
             closing.close()

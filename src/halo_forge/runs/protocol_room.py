@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import threading
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from pathlib import Path
 
 from halo_forge.errors import stop_if_cancelled
 from halo_forge.models import gguf
-from halo_forge.models.base import Engine, Sampler, ServesWeights
+from halo_forge.models.base import Engine, Sampler, SamplingSettings, ServesWeights
+from halo_forge.models.directories import Checkpoint
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.prompt_style import gguf_template, prompt_choice
 from halo_forge.runs.model_request import ModelRequest
@@ -19,17 +20,20 @@ from halo_forge.solvers.prompts import prompt_for
 from halo_forge.types import FinishReason, PromptStyle, thinking
 from halo_forge.types.events import Listener, Note
 
-if TYPE_CHECKING:
-    from halo_forge.runs.opened_model import OpenedModel
-
 _EASY_QUESTION = Prompt("a test", (Message("user", "What is 17 plus 25?"),), "17 + 25 =")
 
 
 def with_room_to_think(
-    model: OpenedModel, listener: Listener, cancel: threading.Event, *, dry_run: bool
+    request: ModelRequest,
+    engine: Engine | Sampler,
+    weights: Checkpoint | Path | None,
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
 ) -> ModelRequest:
-    """The model's request, with a higher limit if it has a protocol's, and the model thinks."""
-    request, engine, choice = model.request, model.engine, prompt_choice(model.engine)
+    """The request, with a higher limit if it has a protocol's, and the model thinks. `weights` may be a GGUF file."""
+    choice = prompt_choice(engine)
     if not request.has_protocols_limit or request.stored_run() or isinstance(engine, Sampler) or choice is None:
         return request
     protocol, settings = engine.settings.protocol, request.sampling
@@ -42,7 +46,7 @@ def with_room_to_think(
     more = f"{roomy} tokens, and not the protocol's {settings.limit}; --max-tokens sets another limit"
     thinks = choice.thinking if settings.reasoning_effort is None else settings.reasoning_effort != "none"
     if thinks is None and not isinstance(engine, ServesWeights):
-        thinks = _always_thinks(model)
+        thinks = weights is not None and _always_thinks(weights, settings)
     elif thinks is None and dry_run:
         listener(Note(f"note: if the model turns out to think, an answer may have {more}"))
     elif thinks is None:
@@ -54,16 +58,13 @@ def with_room_to_think(
     return replace(request, sampling=settings.with_limit(roomy))
 
 
-def _always_thinks(model: OpenedModel) -> bool:
+def _always_thinks(weights: Checkpoint | Path, settings: SamplingSettings) -> bool:
     """Whether a chat template without a switch makes the model think."""
-    if model.weights is not None:
+    if isinstance(weights, Checkpoint):
         from halo_forge.models.transformers.load import read_prompt_tokenizer
 
-        tokenizer = read_prompt_tokenizer(model.weights, model.request.sampling, model.weights.path)
-        return tokenizer.thinking_marks is not None
-    if model.gguf_file is None:
-        return False
-    header = gguf.read_header(model.gguf_file)
+        return read_prompt_tokenizer(weights, settings, weights.path).thinking_marks is not None
+    header = gguf.read_header(weights)
     template = gguf_template(header, header.chat_template or "")
     return bool(thinking.trailing_start_mark(template.question({}) or "")) or thinking.HARMONY.end in template.source
 
