@@ -43,6 +43,7 @@ from halo_forge.verifiers.joining.includes import CPP_HEADERS, missing_headers
 
 NAME = "humaneval"
 _REPEATED_KEYS = ("docstring", "example_test", "import", "text")  # in HumanEval-X, these repeat parts of the prompt
+IMPLICIT_USING = "using System.Linq;\n"
 _MCEVAL_KEYS = {"signature", "docstring", "instruction"}  # its Python tests are scripts without a check(candidate)
 _SHA256 = "b796127e635a67f93fb35c04f4cb03cf06f38c8072ee7cee8833d7bee06979ef"
 
@@ -120,7 +121,7 @@ def to_problem(record: Record, source: Source) -> Problem:
 def _as_mceval_runs_it(fields: HumanEvalRecord, language: Language) -> HumanEvalRecord:
     """Add what McEval's rows leave to its runner: an implicit import of .NET, and the space before a solution."""
     if language is Language.CSHARP:
-        return fields.model_copy(update={"test": f"using System.Linq;\n{fields.test}"})
+        return fields.model_copy(update={"test": IMPLICIT_USING + fields.test})
     if language not in (Language.PYTHON, Language.BASH) or fields.prompt.endswith("\n"):
         return fields
     solution = fields.canonical_solution

@@ -21,13 +21,23 @@ from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.fields import is_prose
-from halo_forge.runs.identity import FORMAT, VERSION_SEPARATOR, Hashes, problem_hashes, prompt_hash, stored_hashes
+from halo_forge.problems.humaneval import IMPLICIT_USING
+from halo_forge.runs.identity import (
+    ASKED,
+    FORMAT,
+    VERSION_SEPARATOR,
+    Hashes,
+    problem_hashes,
+    prompt_hash,
+    stored_hashes,
+)
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.resume import peek
 from halo_forge.types import JSONObject, Language, Problem
 
 _VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
+_GO_TEST_SETUP = re.compile(r"\Apackage main\s+import \([^)]*\)\n")
 # Ollama was recorded as "unknown" if its model came from another registry, so both labels are ignored.
 _IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
 
@@ -70,12 +80,45 @@ def with_earlier_model_hash(requested: JSONObject, stored: JSONObject, weights: 
 def earlier_problems(
     files: RunFiles, stored: JSONObject, problems: ProblemSet, spec: RunSpec
 ) -> EarlierProblems | None:
-    """Match `problems` with the problems of the stored run; ``None`` if there is none, or it has the current format."""
-    if not stored or stored.get("format") == FORMAT:
+    """Match `problems` with the problems of the stored run; ``None`` if there is none, or it needs no matching."""
+    if not stored:
         return None
+    if stored.get("format") == FORMAT:
+        return _match_corrected_rows(problems, stored)
     if "format" in stored:  # the first format has no number, and one hash for all problems
         return _match_each_hash(problems, stored, spec.verifier)
     return _match_set_hash(files, as_object(stored.get("problems")), problems, spec)
+
+
+def _match_corrected_rows(problems: ProblemSet, stored: JSONObject) -> EarlierProblems | None:
+    """Recognise the problems that version 1.3 misread. The whole hash has to fit, so a user's change does not."""
+    before = stored_hashes(stored)
+    changed = (problem for problem in problems.problems if before["hashes"].get(problem.id) not in (None, problem.hash))
+    corrected = tuple(problem for problem in changed if before["hashes"][problem.id] == _as_in_1_3(problem).hash)
+    if not corrected:
+        return None
+
+    now = problem_hashes(problems.keeping(corrected))
+    for kind in ("prompts", "forms"):
+        before[kind] |= now[kind]
+    for problem in corrected:
+        before.get(ASKED, {}).pop(problem.id, None)
+    return EarlierProblems(before, renamed={}, are_corrected=True)
+
+
+def _as_in_1_3(problem: Problem) -> Problem:
+    """A row of McEval or HumanEvalPack as versions up to 1.3 read it."""
+    prompt, tests = problem.prompt, problem.tests
+    match problem.language:
+        case Language.BASH if problem.prompt_is_code:
+            return replace(problem, prompt=prompt.removesuffix("\n"))
+        case Language.JAVASCRIPT | Language.TYPESCRIPT if prompt.rstrip().endswith("=>"):
+            return replace(problem, prompt_is_code=False)
+        case Language.CSHARP if tests:
+            return replace(problem, tests=tests.removeprefix(IMPLICIT_USING))
+        case Language.GO if tests and problem.prompt_is_code:
+            return replace(problem, tests=_GO_TEST_SETUP.sub("", tests))
+    return problem
 
 
 def _match_each_hash(problems: ProblemSet, stored: JSONObject, verifier: str) -> EarlierProblems:
@@ -103,6 +146,7 @@ def _earlier_variants(problem: Problem, stored: JSONObject, source: str, verifie
     Any other difference is the user's change. Only the fields that `prompt_hash` covers matter.
     """
     yield problem
+    yield _as_in_1_3(problem)
     has_default_language = problem.language_is_inferred and verifier == stored.get("verifier")
     if stored["format"] in (2, 3, 4):  # these overlooked a suffix, and the language of a prompt that is code
         has_default_language |= problem.tests is None and not is_prose(problem.prompt)
