@@ -57,6 +57,13 @@ def test_a_limit_is_found_once(traits: Limited) -> None:
     assert sum(task(10) not in str(one.body) and "Think" in str(one.body) for one in server.asked) == 19
 
 
+def test_a_quota_is_found_for_a_continued_answer_that_may_fill_the_context() -> None:
+    traits = Limited(context=32_768, default=2048, quota=30_000, refusal="server error", continues=True)
+    with serving(traits, context=32_768) as server:
+        (sample,) = answers(server, [3000])
+    assert sample.text.endswith(RIGHT)
+
+
 def test_a_server_that_allows_the_rest_of_its_context_gets_no_limit() -> None:
     with serving(Limited(context=8192), context=8192, owned_by="vllm") as server:
         answers(server, [5])

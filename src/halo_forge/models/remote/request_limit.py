@@ -9,6 +9,7 @@ A limit that the user chose is lowered only to the rest of the context.
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
@@ -103,7 +104,7 @@ class RequestLimit:
                 f"your credit at {server.base} pays for {sent:,} tokens an answer, and '{self.prompt.id}' needs more "
                 f"({server.low_credit}); add credit, and repeat the command"
             )
-        fills_context = tokens + (choice.usage.prompt or 0) + SLACK_TOKENS >= (server.context or float("inf"))
+        fills_context = tokens + (choice.usage.prompt or 0) + SLACK_TOKENS >= (server.context or math.inf)
         if sent is None and not fills_context and not server.default_is_final and self.fmt.has_limit:
             server.own_default = max(tokens, server.own_default or 0)
             return replace(choice, is_capped=True, may_be_longer=self.value() is not None)
@@ -200,7 +201,10 @@ class RequestLimit:
 
     async def _is_cause(self, failure: Failure, rounds: int = _ROUNDS) -> bool:
         """Whether the server refuses a harmless prompt with this limit, and takes it with a low one."""
-        prompt = self._stand_in()
+        # The stand-in is a few tokens longer, so at the end of the context it would fail for another reason.
+        total = (self.prompt_tokens or 0) + (self._sent or 0)
+        fills_context = total + SLACK_TOKENS >= (self.server.context or math.inf)
+        prompt = self.prompt if fills_context and _is_throttling(failure) else self._stand_in()
         for _ in range(rounds):
             if not await self._refuses(prompt, self._sent, failure):
                 return False
