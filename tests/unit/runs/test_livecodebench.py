@@ -10,9 +10,11 @@ from pathlib import Path
 import pytest
 from huggingface_hub import constants
 
+import halo_forge as hf
 from halo_forge.comparison.checks import remarks
 from halo_forge.problems import load_problems
 from halo_forge.problems.benchmarks import BENCHMARKS
+from halo_forge.runs.publish import write_comparison_page
 from halo_forge.training.raft.execute import dry_run
 from halo_forge.training.spec import FullSpec
 from halo_forge.types import JSONObject
@@ -108,6 +110,15 @@ def test_the_output_of_the_harness_passes_under_its_protocol() -> None:
     raw, _ = run(samples_file="raw.jsonl", protocol="livecodebench", output="raw.json")
     assert raw.passed == 0
     assert not any("too easy" in line for line in remarks([result, raw]))
+
+
+def test_the_reports_of_a_run_and_of_a_comparison_show_the_dates() -> None:
+    write_lines("p.jsonl", [row("a"), row("b", "2025-04-06")])
+    write_lines("s.jsonl", [{"question_id": name, "code_list": [CODE]} for name in "ab"])
+    results = [run(samples_file="s.jsonl", output=f"{name}.json", html="run.html")[0] for name in "xy"]
+    write_comparison_page(Path("both.html"), hf.compare(*results), ignore)
+    for page in ("run.html", "both.html"):
+        assert "2 problems from 2025-03-01 to 2025-04-06" in Path(page).read_text()
 
 
 def test_a_program_that_is_fast_enough_in_a_function_passes() -> None:

@@ -111,8 +111,6 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     problems = rows[0].result.setting("problems", "name")
     title = " and ".join(names[:2]) + (" …" if len(rows) > 2 else "")
     subject = f"{title} on {problems}" if isinstance(problems, str) else title
-    if period := format_period(rows[0].result.setting("problems", "dates")):
-        subject += f", {pluralise(rows[0].result.total or 0, 'problem')}{period}"
     has_verdict = has_several_results and comparison.gate is None  # a gate's sentences replace the verdict
     has_evidence = has_verdict and len(rows) == 2 and not comparison.unfinished
     missing_data = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
@@ -173,7 +171,8 @@ def _evidence(pair: Pair, sentence: str) -> str:
 
 def _subline(rows: Sequence[Row]) -> Iterator[str]:
     if len({row.total for row in rows}) == 1 and rows[0].total is not None:
-        yield pluralise(rows[0].total, "problem")
+        periods = {format_period(row.result.setting("problems", "dates")) for row in rows}
+        yield pluralise(rows[0].total, "problem") + (periods.pop() if len(periods) == 1 else "")
     samples = [row.samples for row in rows if row.samples is not None]
     if samples:
         noun = "episode" if all(is_agent(row.result) for row in rows) else "sample"
