@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 import threading
 from contextlib import closing
 from typing import Any
@@ -73,3 +75,8 @@ def test_the_server_behind_llama_swap_is_recognised() -> None:
         (reply,) = engine.reply([request], threading.Event())
     body = server.asked[-1].body
     assert (body["model"], body["top_k"], body["repeat_penalty"], reply.error) == ("coder", 0, 1.0, None)
+
+
+def test_a_run_imports_the_http_client_only_for_a_server() -> None:
+    code = "import sys, halo_forge.runs.execute; print('aiohttp' in sys.modules)"
+    assert subprocess.check_output([sys.executable, "-c", code], text=True) == "False\n"

@@ -14,13 +14,14 @@ import hashlib
 from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from halo_forge.models.gguf import part_names
-from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.server_kinds import LLAMACPP, SGLANG, VLLM, ServedModel
-from halo_forge.models.remote.servers import ollama_entry
 from halo_forge.types import JSONObject
+
+if TYPE_CHECKING:  # the HTTP client is slow to import, and every run imports this module
+    from halo_forge.models.remote.http import ServerClient
 
 # Never change the text or the way of hashing: stored runs hold fingerprints that were made with them.
 _TEST_PROMPT = "Write a function that returns the largest of some numbers.\n\n```python\ndef"
@@ -60,6 +61,8 @@ class Finding:
 
 async def take_fingerprint(client: ServerClient, model: ServedModel, *, may_generate: bool) -> JSONObject:
     """The fingerprint of a server's model; empty if the server shows nothing. Hosted models are not asked."""
+    from halo_forge.models.remote.servers import ollama_entry
+
     fingerprint: JSONObject = dict(model.facts)
     if model.weights_path is not None:  # hashed, because it may show a user's name
         fingerprint["path"] = hashlib.sha256(model.weights_path.encode(errors="replace")).hexdigest()[:32]
