@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
+from e2e.fork_server import fork_server
 from e2e.warm import FORK_VARIABLES, warm
-from e2e.warm_torch import torch_server
 
 HALO_FORGE = Path(sys.executable).with_name("halo-forge")
 HANG_S = 400.0  # a command that takes longer hangs; the slowest needs a minute of CPU time, and the machine may be busy
@@ -103,12 +103,12 @@ def halo(tmp_path: Path) -> CommandLine:
 
 @pytest.fixture(scope="session")
 def warm_torch() -> Iterator[Mapping[str, str] | None]:
-    """For the `CommandLine` of tests that train; see `e2e.warm_torch`."""
+    """For the `CommandLine` of tests that train; see `e2e.fork_server`."""
     pytest.importorskip("trl")
     import torch
 
     if torch.cuda.is_available():  # a fork can't use the GPU
         yield None
         return
-    with torch_server() as variables:
+    with fork_server(trains=True) as variables:
         yield variables

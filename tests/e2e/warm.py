@@ -17,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 # Neither the interpreter nor an import of `_MODULES` reads these variables, so a fork can have other values.
@@ -43,12 +44,14 @@ _MODULES = (
     "halo_forge.cli.handlers.doctor",
     "halo_forge.cli.handlers.report",
     "halo_forge.models.remote.engine",
-    "httpcore",
+    "halo_forge.cli.handlers.data_export",
+    "halo_forge.training.exporting.data",
 )
 _MODELS = (
     "halo_forge.runs.spec:RunSpec",
     "halo_forge.results.schema:Result",
 )  # pydantic builds them at their first use
+_WITH_CHILDREN = frozenset({"decide", "suite"})  # commands that start several processes of halo-forge
 _LONGEST = 1_000_000  # of a message
 
 
@@ -57,6 +60,8 @@ class WarmProcess:
 
     def __init__(self) -> None:
         self.environment = _lasting()
+        self._closing = ExitStack()
+        self._for_children: dict[str, str] | None = None
         self._channel, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with theirs:
             self._process = subprocess.Popen(
@@ -68,6 +73,8 @@ class WarmProcess:
         self, words: Sequence[str], directory: Path, environment: dict[str, str], timeout: float
     ) -> tuple[int, str, str]:
         """The exit status of a command, and what it wrote to standard output and standard error."""
+        if _WITH_CHILDREN.intersection(words[1:3]):
+            environment = environment | self._variables_for_children()
         request = json.dumps([list(words), str(directory), environment]).encode()
         with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
             socket.send_fds(self._channel, [request], [out.fileno(), err.fileno()])
@@ -83,12 +90,20 @@ class WarmProcess:
             err.seek(0)
             return status, out.read().decode(), err.read().decode()
 
+    def _variables_for_children(self) -> dict[str, str]:
+        from e2e.fork_server import fork_server  # as a script, this file can't import its package
+
+        if self._for_children is None:
+            self._for_children = self._closing.enter_context(fork_server())
+        return self._for_children
+
     def close(self) -> None:
         """End it."""
         if self._process.poll() is None:
             self._channel.shutdown(socket.SHUT_RDWR)
             self._process.wait()
         self._channel.close()
+        self._closing.close()
 
     def serves(self) -> bool:
         """Whether a command would find the modules as if it had imported them itself."""

@@ -1,4 +1,4 @@
-"""Hands halo-forge's processes over to the server of `e2e.warm_torch`. This process waits, and ends as the fork did."""
+"""Hands halo-forge's processes over to `e2e.fork_server`. This process waits, and ends as the fork did."""
 
 import json
 import os
@@ -14,7 +14,7 @@ def _hand_over(command: list[str]) -> None:
     descriptors = [number for number in listed if os.path.exists(f"/proc/self/fd/{number}")]  # not the listing's own
     request = json.dumps([command, os.getcwd(), dict(os.environ), descriptors]).encode()
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as server:
-        server.connect(os.environ["WARM_TORCH_SOCKET"])
+        server.connect(os.environ["FORK_SERVER_SOCKET"])
         socket.send_fds(server, [request], descriptors)
         status = int(server.recv(16))
     if status < 0:
@@ -26,4 +26,4 @@ if sys.orig_argv[1:3] == ["-P", "-m"] and sys.orig_argv[3] in _MODULES:
     try:
         _hand_over(sys.orig_argv[3:])
     except Exception as error:  # Python would only print it, and run the module a second time
-        sys.exit(f"the server of e2e.warm_torch failed: {error!r}")
+        sys.exit(f"the server of e2e.fork_server failed: {error!r}")

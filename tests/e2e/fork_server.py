@@ -1,7 +1,7 @@
-"""Runs a command, its sampling phases and its trainings in forks of a process that has imported torch and TRL.
+"""Runs halo-forge's own child processes in forks of a process that has their modules, optionally with torch and TRL.
 
-With a tiny model, these imports take most of each process's time, and a run of RAFT has a dozen processes.
-halo-forge starts them as usual, and `warm_torch_site` hands each one over, with its arguments, directory, environment
+With a tiny model, imports take most of each process's time, and a suite or a run of RAFT has a dozen processes.
+halo-forge starts them as usual, and `fork_server_site` hands each one over, with its arguments, directory, environment
 and descriptors. Signals are not passed on, so a test that sends one needs `CommandLine.start`.
 """
 
@@ -24,12 +24,18 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-_SITE = Path(__file__).with_name("warm_torch_site")
+_SITE = Path(__file__).with_name("fork_server_site")
 _MODULES = (
+    "halo_forge.models.remote.engine",
+    "halo_forge.models.scripted",
+    "halo_forge.runs.execute",
+    "halo_forge.runs.experiments.check",
+    "halo_forge.verifiers.registry",
+)
+_MODULES_FOR_TRAINING = (
     "halo_forge.cli.app",
     "halo_forge.cli.handlers.training",
     "halo_forge.models.transformers.engine",
-    "halo_forge.runs.execute",
     "halo_forge.training.raft.execute",
     "scipy.stats",
     "transformers.models.llama.modeling_llama",
@@ -41,23 +47,24 @@ _statuses = [1]  # the last one is this process's exit status; 1 is that of an u
 
 
 @contextmanager
-def torch_server() -> Iterator[dict[str, str]]:
+def fork_server(*, trains: bool = False) -> Iterator[dict[str, str]]:
     """Start such a process, and yield the environment variables with which ``python -P -m halo_forge`` uses it."""
     with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
         listener.bind(f"{folder}/socket")
         listener.listen()
-        command = [sys.executable, "-P", __file__, str(listener.fileno())]
+        command = [sys.executable, "-P", __file__, str(listener.fileno()), *(["trains"] if trains else [])]
         with subprocess.Popen(command, pass_fds=[listener.fileno()], stdin=subprocess.PIPE):
             listener.close()  # if the server fails, nobody waits for it
             paths = os.pathsep.join(filter(None, [str(_SITE), os.environ.get("PYTHONPATH")]))
-            yield {"PYTHONPATH": paths, "WARM_TORCH_SOCKET": f"{folder}/socket"}
+            yield {"PYTHONPATH": paths, "FORK_SERVER_SOCKET": f"{folder}/socket"}
 
 
-def _serve(listener: socket.socket) -> None:
+def _serve(listener: socket.socket, *, trains: bool) -> None:
     """Fork for every connection, until standard input is closed."""
     atexit.register(_exit_at_once)  # the first to be registered runs last
-    runpy.run_module("halo_forge.training.trainer")  # only its imports; first, because it sets variables for them
-    for name in _MODULES:
+    if trains:  # only its imports; first, because it sets variables for them
+        runpy.run_module("halo_forge.training.trainer")
+    for name in _MODULES + (_MODULES_FOR_TRAINING if trains else ()):
         importlib.import_module(name)
     gc.freeze()
 
@@ -120,4 +127,4 @@ def _exit_at_once() -> None:
 
 
 if __name__ == "__main__":
-    _serve(socket.socket(fileno=int(sys.argv[1])))
+    _serve(socket.socket(fileno=int(sys.argv[1])), trains="trains" in sys.argv)
