@@ -343,7 +343,7 @@ def _run_cycles(
         close_session(paths)
 
 
-def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool) -> _Problems:
+def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool = False) -> _Problems:
     """Load the problems, and split them into those to train on, to choose the cycle, and to test."""
     train_prompts = _separate_training_set(spec)
     name, only = str(spec.prompts), read_ids(spec.only)
