@@ -87,7 +87,7 @@ def _whole_program(problem: Problem, code: str) -> str:
 def search(path: Path, prompts: str | None, outcomes: list[str]) -> None:
     """Print each failed sample of a result that passes in another reading."""
     result = load_results([str(path)]).results[0]
-    samples_file, prompts = RunFiles.of(path).samples, prompts or result.setting("prompts")
+    samples_file, prompts = RunFiles.of(path).samples, prompts or result.run_record.prompts
     if prompts is None or not samples_file.exists():
         raise UserError(f"this needs {samples_file}, and the problems; --prompts names them")
     problems = {problem.id: problem for problem in load_problems(prompts, None).problems if not problem.is_tree}

@@ -95,6 +95,10 @@ class PhaseFailed(HaloForgeError):
     """A phase of RAFT ended before all its samples were generated and judged."""
 
 
+class PhaseNeedsNewRun(PhaseFailed):
+    """A phase failed with `NeedsNewRun`, so the training can't be resumed."""
+
+
 class RunKilled(HaloForgeError):
     """The process that executed a run ended without a result. Finished work is kept."""
 

@@ -25,6 +25,7 @@ from halo_forge.models.llamacpp.build import Build, Gpu
 from halo_forge.models.registry import EngineRequest, find_model
 from halo_forge.runs.reuse import run_differences
 from halo_forge.solvers.single import SingleTurn, open_sampler
+from halo_forge.store.record import RunRecord
 from halo_forge.types import Language, Problem
 from support.fixtures_models import own_llama_server
 from support.patience import LONG_S
@@ -145,7 +146,7 @@ def test_a_run_goes_on_with_the_other_build(small_file: Path, tmp_path: Path, mo
         SingleTurn(LlamaCppEngine(small_file, SETTINGS, 10, build=build)).info for build in (None, program.build())
     ]
     assert infos[1].engine_version == "llama-server[Vulkan] 9222-3c585b3"
-    assert run_differences(*({"model": asdict(info)} for info in infos)) == []
+    assert run_differences(*(RunRecord.of({"model": asdict(info)}) for info in infos)) == []
 
 
 def test_it_is_run_as_for_a_gpu_and_ends_when_it_is_closed(

@@ -1,4 +1,4 @@
-"""Names that only a string holds, so that no type checker notices when they move: modules, and keys of a result."""
+"""Names that only a string holds, so that no type checker notices when they move."""
 
 from __future__ import annotations
 
@@ -75,13 +75,3 @@ def test_every_command_has_its_handler() -> None:
 
 def test_every_public_name_can_be_imported() -> None:
     assert all(getattr(halo_forge, name).__name__ == name for name in halo_forge.__all__ if name != "compare")
-
-
-def test_every_key_that_is_read_from_the_settings_of_a_result_is_written_somewhere(texts: list[str]) -> None:
-    """`Result.setting` gives ``None`` for a misspelt key."""
-    call = re.compile(r"\.setting\(([^()]*)\)")
-    read = {key for text in texts for arguments in call.findall(text) for key in re.findall(r'"(\w+)"', arguments)}
-    rest = call.sub("", "\n".join(texts))
-    written = set(re.findall(r'"(\w+)"', rest)) | set(re.findall(r"^    (\w+): ", rest, re.MULTILINE))  # or a field
-    assert len(read) > 20
-    assert read - written == set()

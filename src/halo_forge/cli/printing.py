@@ -24,7 +24,6 @@ from halo_forge.results.inspecting import Overview, overview_of, samples_in
 from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import is_greedy, stage_numbers
-from halo_forge.results.token_limits import limit_of
 from halo_forge.store.lines import encode_document
 
 _UNLIMITED_WIDTH = 10_000  # columns
@@ -73,7 +72,7 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
     earliest = min((number for number in stages if number is not None), default=None)
     if is_sorted_by_stage and earliest is not None and stages[results.index(first)] == earliest:
         why = "it is the earliest stage of the training"
-    elif first.path != sources[0] and first.setting("looks", "role") == "baseline":  # "looks" has decide's settings
+    elif first.path != sources[0] and first.run_record.looks.role == "baseline":
         why = "it was that of benchmark decide"
     elif first.path != sources[0] and os.path.isdir(sources[0]):
         why = "its file is the first by name in the folder"
@@ -86,7 +85,7 @@ def note_sampled_gain(compared: Comparison | Leaderboard) -> None:
         results = {row.result.name: row.result for row in part.rows}
         numbers = zip(results, stage_numbers(list(results.values())), strict=True)
         stages = {name: number for name, number in numbers if number is not None}
-        if any(is_greedy(results[name]) or results[name].setting("sampling", "temperature") is None for name in stages):
+        if any(is_greedy(results[name]) or results[name].run_record.sampling.temperature is None for name in stages):
             continue
 
         for pair in part.pairs:
@@ -104,12 +103,13 @@ def _greedy_command(earlier: Result, later: Result) -> str:
 
     words = ["benchmark", "decide", "--greedy"]
     for result in (earlier, later):
-        words += ["--model", str(result.setting("model", "source") or result.model)]
-    words += ["--prompts", str(later.setting("prompts") or later.setting("problems", "name")), *judging_options(later)]
+        words += ["--model", str(result.run_record.model.source or result.model)]
+    run = later.run_record
+    words += ["--prompts", str(run.prompts or run.problems.name), *judging_options(later)]
     if (held_out := Path(later.path).with_name("test.ids")).is_file():
         words += ["--only", str(held_out)]
-    if (limits := limit_of(later.run)) is not None and not limits.is_default:
-        words += ["--max-tokens", str(limits.max_tokens)]
+    if run.max_tokens_origin not in (None, "default"):
+        words += ["--max-tokens", str(run.sampling.max_tokens)]
     return f"{program()} {shlex.join(words)}"
 
 

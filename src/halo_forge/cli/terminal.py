@@ -27,7 +27,7 @@ from halo_forge.report.plan_text import full_text, to_json
 from halo_forge.report.progress import Display
 from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject
-from halo_forge.types.events import Listener
+from halo_forge.types.events import WARNING_LABEL, Listener
 from halo_forge.types.plan import DryRun
 
 _STDERR = 2
@@ -86,7 +86,7 @@ def print_plan(plan: DryRun, *, as_json: bool) -> int:
     """Print the plan of ``--dry-run``, and return the exit status."""
     console = print_json(to_json(plan)) if as_json else out()
     text = Text(wrapped(f"\n{full_text(plan)}\n\n{_DRY_RUN_LAST_LINE}", console, _PLAN_INDENT))
-    text.highlight_regex(r"(?m)^  WARNING", "bold red")
+    text.highlight_regex(f"(?m)^  {WARNING_LABEL}", "bold red")
     console.print(text, soft_wrap=True)
     return 0
 

@@ -377,8 +377,8 @@ def _interim_alpha_share(*results: Result) -> float:
 
     Such a result records the stricter level of the interim analysis at which it stopped. The strictest one applies.
     """
-    levels = (result.setting("looks", "alpha") for result in results)
-    return min((level / ALPHA for level in levels if isinstance(level, float) and 1e-9 < level < ALPHA), default=1.0)
+    levels = (result.run_record.looks.alpha for result in results)
+    return min((level / ALPHA for level in levels if level is not None and 1e-9 < level < ALPHA), default=1.0)
 
 
 def _categories(results: Sequence[Result], ids: Sequence[str], k: int) -> tuple[Category, ...]:

@@ -10,50 +10,44 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
+from halo_forge.comparison.settings import (
+    AGENT_PROMPTS,
+    ENGINE,
+    FEEDBACK,
+    MAX_TOKENS,
+    SANDBOX,
+    VERIFIER,
+    Setting,
+    may_differ,
+    must_match,
+)
 from halo_forge.errors import first_few, pluralise, quote_path
-from halo_forge.models.messages import as_object
 from halo_forge.results.caveats import VISIBLE_TESTS
-from halo_forge.results.revisions import describe_judges, is_generated, prompt_revision_of
+from halo_forge.results.revisions import describe_judges
 from halo_forge.results.schema import Result
 from halo_forge.results.token_limits import limit_of
 from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.sandbox.base import Tier, comparable_tier
-from halo_forge.verifiers.config import ALWAYS_RECORDED, CSHARP_COMPILERS, DEFAULTS
+from halo_forge.types.events import as_warning
 from halo_forge.version import PROGRAM_PROMPT_REVISION, PROMPT_REVISION
 
-_MAX_TOKENS = ("sampling", "max_tokens")
-_AGENT = ("sampling", "agent")
-_PROMPTS = (*_AGENT, "prompts")  # a hash, which is not shown
-_FEEDBACK = ("feedback",)
-_TIER = ("sandbox", "tier")  # the kind of sandbox, such as strict or confined
-# The settings that have to match: their key path in a result file -> their label in messages.
-_MUST_MATCH: dict[tuple[str, ...], str] = {
-    **{(name,): name.replace("_", " ") for name in DEFAULTS if name != "limits"},
-    ("compile_flags",): "compiler flags",
-    _TIER: "sandbox",
-    _MAX_TOKENS: "max tokens",
-}
-_ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
-_LIMIT_NAMES = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
-# These ``sampling`` keys have their own check, are expected to differ, or only say where other values came from.
-_NOT_NOTED = ("prompt_revision", "stop_after_code", "seed", "from_model", "left_to_server", "think_room")
 _TOO_EASY = 0.95  # pass@1
 _MAX_LISTED_NAMES = 3
 _MAX_VALUE_CHARS = 60
-_UNKNOWN = object()
 
 
 def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> list[str]:
     """Reasons against comparing the results, one text each; empty if they may be compared."""
     finished = [result for result in results if result.unfinished is None]  # unfinished results are not tested anyway
-    settings = _must_match(results)
-    if any_token_limit or not any(result.setting(*_AGENT) for result in results):
-        settings.pop(_MAX_TOKENS, None)
+    settings = must_match(results)
+    if any_token_limit or not any(result.run_record.agent for result in results):
+        settings = [setting for setting in settings if setting is not MAX_TOKENS]
     if any(isinstance(result, AfterTries) for result in results):
-        settings[_FEEDBACK] = "feedback"
+        settings.append(FEEDBACK)
     return [
         *_test_visibility_difference(_written_by_us(finished)),
         *_problem_differences(finished),
@@ -64,13 +58,14 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
 
 def token_limits(results: Sequence[Result]) -> list[str]:
     """A note if the results have different token limits."""
-    limits = {result.path: str(limits) for result in results if (limits := limit_of(result.run))}
+    limits = {result.path: str(limits) for result in results if (limits := limit_of(result.run_record))}
     return list(_if_different("the token limits differ (max tokens)", limits))
 
 
 def remarks(results: Sequence[Result]) -> list[str]:
     """Differences that are allowed, and settings that are unknown, one line each."""
     prompted = _prompted_by_us(results)
+    checked = must_match(results)
     estimated = [quote_path(result.path) for result in results if first_try(result).tokens.estimated]
     return [
         *_unfinished_note(results),
@@ -84,8 +79,8 @@ def remarks(results: Sequence[Result]) -> list[str]:
         *_stop_after_code_warning(prompted),
         *_tries_notes(results),
         *_agent_warning(prompted),
-        *(line for result in results for line in _unchecked_notes(result, _must_match(results))),
-        *_differing_settings(results, _may_differ(results)),
+        *(line for result in results for line in _unchecked_notes(result, checked)),
+        *_differing_settings(results, may_differ(results)),
         *_sandbox_note(results),
         *_energy_note(results),
         *(f"{path}: its tokens and its cost are estimates" for path in estimated),
@@ -96,7 +91,7 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
     """Differences between results that should differ only in the weights: in problems, sampling or judging."""
     return [
         *_problem_differences(results),
-        *_differing_settings(results, _must_match(results) | _may_differ(results) | _ENGINE),
+        *_differing_settings(results, [*must_match(results), *may_differ(results), *ENGINE]),
         *_package_differences(results),
         *_if_different("verdicts", {result.path: describe_judges(result) for result in results}),
         *_prompt_revision_warning(_prompted_by_us(results)),
@@ -106,13 +101,12 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
 
 
 def _written_by_us(results: Sequence[Result]) -> list[Result]:
-    """The result files of halo-forge. Only in these does the absence of a setting or a caveat mean anything."""
-    return [result for result in results if "halo_forge" in result.run]
+    return [result for result in results if result.run_record.is_ours]
 
 
 def _prompted_by_us(results: Sequence[Result]) -> list[Result]:
     """The results whose samples halo-forge has asked a model for, even if they were judged again since."""
-    return [result for result in _written_by_us(results) if "sampling" in result.run]
+    return [result for result in _written_by_us(results) if result.run_record.sampling]
 
 
 def common_problems(results: Sequence[Result]) -> list[str]:
@@ -136,14 +130,16 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     if len(common) < len(all_ids):
         absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
-        sets = {str(digest) for result in results if (digest := result.setting("problems", "hash"))}
-        has_other_set = len(sets) > 1 or lacking.setting("problems", "count") in range(len(all_ids))
+        sets = {digest for result in results if (digest := result.run_record.problems.hash)}
+        has_other_set = len(sets) > 1 or lacking.run_record.problems.count in range(len(all_ids))
         hint = ""
-        if has_other_set and lacking.setting("shard"):
+        if has_other_set and lacking.run_record.shard:
             hint = ", which is a shard; benchmark merge joins the shards of a run"
         elif unjudged and not has_other_set:
             subject = pluralise(unjudged, "sample is", "samples are")
-            advice = "run its command again" if is_generated(lacking.run) else "its samples may also lack that problem"
+            advice = (
+                "run its command again" if lacking.run_record.is_generated else "its samples may also lack that problem"
+            )
             hint = f", where {subject} missing or not judged; {advice}"
         yield (
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)[0]} is not "
@@ -156,21 +152,25 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
         yield from _if_different("number of problems", {r.path: r.total for r in results if r.total is not None})
 
 
-def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, ...], str]) -> Iterator[str]:
-    """Yield a line for each of `settings` (key path -> label) whose value differs between the files that record it."""
-    for keys, label in settings.items():
-        values = {result.path: value for result in results if (value := _setting(result, keys)) is not _UNKNOWN}
-        distinct = {_as_json(comparable_tier(value) if keys == _TIER else value) for value in values.values()}
-        if len(distinct) < 2 or (keys == ("verifier",) and _same_judge(results)):
+def _differing_settings(results: Sequence[Result], settings: Sequence[Setting]) -> Iterator[str]:
+    """Yield a line for each setting whose value differs between the files that record it."""
+    for setting in settings:
+        values = setting.values(results)
+        distinct = {_as_json(comparable_tier(value) if setting is SANDBOX else value) for value in values.values()}
+        if len(distinct) < 2 or (setting is VERIFIER and _same_judge(results)):
             continue
-        by_program = {(str(r.setting(*_AGENT, "program")), str(values[r.path])) for r in results if r.path in values}
-        if keys == _PROMPTS and len(dict(by_program)) == len(by_program):
-            continue  # the prompts differ only between programs, and the note on those says more
-        readable = {file: None if keys == _PROMPTS else _without_hash(value) for file, value in values.items()}
+
+        readable = {file: _without_hash(value) for file, value in values.items()}
+        if setting is AGENT_PROMPTS:
+            by_program = {(r.run_record.agent.program, values[r.path]) for r in results if r.path in values}
+            if len(dict(by_program)) == len(by_program):
+                continue  # the prompts differ only between programs, and the note on those says more
+            readable = {}  # they are hashes
+
         if len(set(map(_as_json, readable.values()))) >= len(distinct):
-            yield _values_by_file(label, readable)
+            yield _values_by_file(setting.label, readable)
         else:  # some values differ only in their hash
-            yield f"{label}: not the same in {_list_names(list(values))}"
+            yield f"{setting.label}: not the same in {_list_names(list(values))}"
 
 
 def _without_hash(value: Any) -> Any:
@@ -180,7 +180,7 @@ def _without_hash(value: Any) -> Any:
 
 def _package_differences(results: Sequence[Result]) -> Iterator[str]:
     """Yield an obstacle if the programs could import different Python packages, because a run used ``--python``."""
-    installed = {r.path: frozenset(as_object(r.run.get("packages"))) for r in _written_by_us(results)}
+    installed = {r.path: frozenset(r.run_record.packages or ()) for r in _written_by_us(results)}
     if len(set(installed.values())) > 1:
         common = frozenset.intersection(*installed.values())
         own_packages = {path: ", ".join(sorted(names - common)) or "none" for path, names in installed.items()}
@@ -195,7 +195,7 @@ def _unfinished_note(results: Sequence[Result]) -> Iterator[str]:
 def _too_easy_note(results: Sequence[Result]) -> Iterator[str]:
     if len(results) < 2 or any((result.pass_at_k.get(1) or 0.0) < _TOO_EASY for result in results):
         return
-    is_contest = any(str(result.setting("problems", "name")).startswith("livecodebench") for result in results)
+    is_contest = any((result.run_record.problems.name or "").startswith("livecodebench") for result in results)
     harder = "swe-bench-verified" if is_contest or any(result.agent for result in results) else "livecodebench:v6"
     yield f"every model passes at least {_TOO_EASY:.0%}, so this set is too easy to tell them apart; {harder} is harder"
 
@@ -204,60 +204,63 @@ def _same_weights_notes(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note for results of identical weights, such as a base model and a "merged" one that is only its copy."""
     paths_by_hash: dict[str, list[str]] = {}
     for result in results:
-        if isinstance(sha256 := result.setting("model", "sha256"), str) and result.setting("model", "size_bytes"):
-            paths_by_hash.setdefault(sha256, []).append(result.path)
+        model = result.run_record.model
+        if model.sha256 is not None and model.size_bytes:
+            paths_by_hash.setdefault(model.sha256, []).append(result.path)
     yield from (f"{_list_names(paths)} have the same weights" for paths in paths_by_hash.values() if len(paths) > 1)
 
 
 def _protocol_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if the protocols differ, because they use different prompts and code extraction."""
-    names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results}
-    yield from _if_different("WARNING: measured with different protocols (prompt, program, limits)", names)
+    names = {result.path: result.run_record.protocol.name or "halo-forge's own" for result in results}
+    yield from _if_different(as_warning("measured with different protocols (prompt, program, limits)"), names)
 
 
 def _prompt_revision_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if halo-forge prompted the models in different ways, which can move a score by many points."""
-    revisions = {result.path: prompt_revision_of(result.run) for result in results}
-    of_programs = {revisions[r.path] == PROGRAM_PROMPT_REVISION for r in results if r.setting(*_AGENT, "program")}
+    revisions = {result.path: result.run_record.sampling.prompt_revision for result in results}
+    of_programs = {revisions[r.path] == PROGRAM_PROMPT_REVISION for r in results if r.run_record.agent.program}
     programs_differ = len(of_programs) > 1
     if not programs_differ:
         revisions = {path: PROMPT_REVISION if n == PROGRAM_PROMPT_REVISION else n for path, n in revisions.items()}
 
     # Agents and protocols have prompts of their own. For them, the other revisions differ in the default for thinking.
-    has_own_prompts = all(result.setting(*_AGENT) or result.setting("protocol") for result in results)
-    has_thinking_switch = any(result.setting("model", "thinking") is not None for result in results)
+    has_own_prompts = all(result.run_record.agent or result.run_record.protocol for result in results)
+    has_thinking_switch = any(result.run_record.model.thinking is not None for result in results)
     if programs_differ or has_thinking_switch or not has_own_prompts:
         advice = "; a difference may come from the prompts, so measure all with the same --prompt-revision"
-        yield from _if_different("WARNING: measured with different revisions of the prompts", revisions, advice)
+        yield from _if_different(as_warning("measured with different revisions of the prompts"), revisions, advice)
 
 
 def _prompt_style_notes(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if the models differed in prompt style or thinking mode, whether by an option or by default."""
-    styles = {result.path: style for result in results if (style := result.setting("model", "prompt_style"))}
+    styles = {result.path: style for result in results if (style := result.run_record.model.prompt_style)}
     yield from _if_different("prompts", styles)
-    switches = {result.path: result.setting("model", "thinking") for result in results}
+    switches = {result.path: result.run_record.model.thinking for result in results}
     thinking = {path: "on" if is_on else "off" for path, is_on in switches.items() if is_on is not None}
     advice = "; to leave that out of the difference, give all the same --thinking"
-    yield from _if_different("WARNING: measured with and without thinking", thinking, advice)
+    yield from _if_different(as_warning("measured with and without thinking"), thinking, advice)
 
 
 def _stop_after_code_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if only some runs stopped after the first code block, so that their model could not revise it."""
-    stops = {result.path: "on" if result.setting("sampling", "stop_after_code") else "off" for result in results}
-    yield from _if_different("WARNING: measured with and without --stop-after-code", stops)
+    stops = {result.path: "on" if result.run_record.sampling.stop_after_code else "off" for result in results}
+    yield from _if_different(as_warning("measured with and without --stop-after-code"), stops)
 
 
 def _agent_warning(results: Sequence[Result]) -> Iterator[str]:
     # The part of a stored result that `decide` uses has the agent's settings, but no counts of episodes.
-    ways = {r.path: "an agent" if r.agent or r.setting(*_AGENT) else "single answers" for r in results}
-    yield from _if_different("WARNING: measured in different ways", ways)
+    ways = {r.path: "an agent" if r.agent or r.run_record.agent else "single answers" for r in results}
+    yield from _if_different(as_warning("measured in different ways"), ways)
 
 
 def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     if len(results) < 2 or isinstance(results[0], AfterTries):
         return
     yield from _if_different("tries", {result.path: result.max_tries for result in _written_by_us(results)})
-    yield from _differing_settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
+    yield from _differing_settings(
+        results, [replace(FEEDBACK, label=as_warning("the later tries had different feedback"))]
+    )
     can_compare = all(result.unfinished is None and result.feedback is results[0].feedback for result in results)
     count = min(result.max_tries for result in results)
     has_rates = count > 1 and all(counts_after(result.problems or {}, count) for result in results)
@@ -268,8 +271,8 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
 
 def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if strict and confined sandboxes are mixed. docs/reference/sandbox.md lists their differences."""
-    tiers = {r.path: tier for r in results if (tier := r.setting(*_TIER)) in (Tier.STRICT, Tier.CONFINED)}
-    tiers |= {result.path: "strict and confined" for result in results if result.setting("sandbox", "also")}
+    tiers = {r.path: tier for r in results if (tier := r.run_record.sandbox.tier) in (Tier.STRICT, Tier.CONFINED)}
+    tiers |= {result.path: "strict and confined" for result in results if result.run_record.sandbox.also}
     yield from _if_different("sandbox", tiers)
 
 
@@ -286,70 +289,24 @@ def _energy_note(results: Sequence[Result]) -> Iterator[str]:
 
 def _same_judge(results: Sequence[Result]) -> bool:
     """Whether the results differ only in ``--verifier auto`` against one named verifier, with the same tools."""
-    named = {_as_json(result.run["verifier"]) for result in results if result.run.get("verifier", "auto") != "auto"}
+    runs = [result.run_record for result in results]
+    named = {run.verifier for run in runs} - {None, "auto"}
     # A run lists pytest only if one of its problems uses it, so a part of a set may lack it.
-    tools = {frozenset(as_object(result.run["tools"])) - {"pytest"} for result in results if "tools" in result.run}
+    tools = {frozenset(run.tools) - {"pytest"} for run in runs if run.tools or run.is_ours}
     return len(named) == 1 and len(tools) == 1 and all(tools)  # all have the same set of tools, and it is not empty
 
 
-def _unchecked_notes(result: Result, must_match: Mapping[tuple[str, ...], str]) -> Iterator[str]:
+def _unchecked_notes(result: Result, settings: Sequence[Setting]) -> Iterator[str]:
     file = quote_path(result.path)
     if result.problems is None:
         yield f"{file} holds totals only, no counts for each problem: it cannot be tested against other results"
     unknown = dict.fromkeys(
-        "limits" if path[0] == "limits" and not result.setting("limits") else label
-        for path, label in must_match.items()
-        if _setting(result, path) is _UNKNOWN
+        "limits" if setting.is_limit and not result.run_record.limits else setting.label
+        for setting in settings
+        if not setting.values([result])
     )
     if unknown:
         yield f"{file} does not record these settings, so they were not checked: {', '.join(unknown)}"
-
-
-def _must_match(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
-    """The settings that have to match and that any result states, including all `limits`."""
-    named = dict.fromkeys(name for result in results for name in as_object(result.run.get("limits")))
-    limits: dict[tuple[str, ...], str] = {("limits", name): _LIMIT_NAMES.get(name, f"limit {name}") for name in named}
-    recorded_paths = (path for path in _MUST_MATCH if any(_setting(result, path) is not _UNKNOWN for result in results))
-    return {path: _MUST_MATCH[path] for path in recorded_paths} | limits
-
-
-def _may_differ(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
-    """Paths of settings that may differ: sampling settings, an agent's settings and tool versions."""
-    prefixes = {("sampling",): "", _AGENT: "the agent's "}  # tools and packages keep their names as they are
-    return {
-        (*group, name): prefixes[group] + name.replace("_", " ") if group in prefixes else name
-        for group in (("sampling",), _AGENT, ("tools",), ("packages",))
-        for result in results
-        for name in as_object(result.setting(*group))
-        if (*group, name) not in (*_MUST_MATCH, _AGENT) and name not in _NOT_NOTED
-    }
-
-
-def _setting(result: Result, path: tuple[str, ...]) -> Any:
-    """The value of the setting at `path`, such as ``("sampling", "top_p")``; `_UNKNOWN` if it is not recorded."""
-    group, name = as_object(result.setting(*path[:-1])), path[-1]
-    if name not in group:
-        return _omitted_setting(result, path)
-    if group[name] is None and path == _MAX_TOKENS:  # a callable model sets its own limit
-        return _UNKNOWN
-    left_out = result.setting("sampling", "left_to_server")  # stored as null, which would read as "off"
-    return "the model's own" if isinstance(left_out, list | tuple) and name in left_out else group[name]
-
-
-def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
-    """The value of a setting that a result lacks. Newer settings are omitted when they have their defaults."""
-    if path[-1] in CSHARP_COMPILERS and as_object(result.setting(*path[:-1])).keys() & CSHARP_COMPILERS:
-        return "not used"
-    if "halo_forge" not in result.run:  # the file does not say which version wrote it, so nothing is implied
-        return _UNKNOWN
-    match path:
-        case (name,) if name in DEFAULTS and name not in ALWAYS_RECORDED:
-            return DEFAULTS[name]
-        case ("sampling", name) if "sampling" in result.run and path != _MAX_TOKENS:
-            return "not set"
-        case ("sampling", "agent", "program") if result.setting(*_AGENT):
-            return "halo-forge's own"
-    return _UNKNOWN
 
 
 def _as_json(value: Any) -> str:

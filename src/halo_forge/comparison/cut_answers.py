@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Sequence
 
 from halo_forge.comparison.limited_episodes import limited_counts, lower_limits, spread_over_failures, unequal_limits
-from halo_forge.models.token_limit import Origin
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.token_limits import limit_of
@@ -27,7 +26,7 @@ def cut_counts(result: Result, compared: Sequence[Result] = ()) -> dict[str, int
 
     result = first_try(result)
     problems = result.problems or {}
-    if result.agent is not None or limit_of(result.run) is None:
+    if result.agent is not None or limit_of(result.run_record) is None:
         return {}
     if result.samples.cut is not None:
         return {name: count.cut for name, count in problems.items() if count.cut}
@@ -50,8 +49,10 @@ def at_best(result: Result, compared: Sequence[Result] = ()) -> Result:
 
 def chosen_limit(results: Sequence[Result]) -> int | None:
     """The tokens of an answer, if the user chose the same limit for all results. A cut answer then simply fails."""
-    limits = [limit_of(result.run) for result in results]
-    is_shared = len(set(limits)) == 1 and any(one is not None and one.origin is Origin.CHOSEN for one in limits)
+    runs = [result.run_record for result in results]
+    limits = list(map(limit_of, runs))
+    is_chosen = any(run.max_tokens_origin == "chosen" or run.sampling.think_budget is not None for run in runs)
+    is_shared = len(set(limits)) == 1 and is_chosen
     return limits[0].total if is_shared and limits[0] is not None else None
 
 

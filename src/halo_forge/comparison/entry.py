@@ -18,7 +18,6 @@ from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.results.find import ResultSource, with_unique_names
-from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.store.identity import join_differences
@@ -137,8 +136,8 @@ def _merged_remarks(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
         for line in remarks(by_model):
             columns_of.setdefault(line, []).append(benchmark)
         for result in results:
-            if is_generated(result.run) and (digest := result.setting("model", "sha256")) is not None:
-                hashes_of.setdefault(result.name, set()).add(str(digest))
+            if result.run_record.is_generated and (digest := result.run_record.model.sha256) is not None:
+                hashes_of.setdefault(result.name, set()).add(digest)
     return (
         *(line if len(names) == len(columns) else f"{', '.join(names)}: {line}" for line, names in columns_of.items()),
         *(f"{model} is not the same file on all benchmarks" for model, hashes in hashes_of.items() if len(hashes) > 1),

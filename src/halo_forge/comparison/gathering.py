@@ -65,7 +65,7 @@ def _names_a_candidate(sources: Sequence[ResultSource], single_result: Result) -
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> list[str]:
     """Those of `files` that hold stages of the same training as `results`, on any of their benchmarks."""
     # The results of `decide` repeat the runs of stages, or a part of them.
-    others = {file: other for file, other in _readable(files).items() if other.setting("looks") is None}
+    others = {file: other for file, other in _readable(files).items() if not other.run_record.looks}
     added: list[str] = []
     while results and others:
         alike = [result for result in results if _are_alike(results[0], result)]
@@ -91,7 +91,7 @@ def _comparable_stages(results: Sequence[Result], others: Mapping[str, Result]) 
         return []
 
     # A copy has the same stage and the same model. A server may give all stages the same name.
-    keys = [(number, str(one.setting("model", "source"))) for number, one in zip(numbers, candidates, strict=True)]
+    keys = [(number, one.run_record.model.source) for number, one in zip(numbers, candidates, strict=True)]
     first_files: dict[object, str] = {}
     for file, key in zip(comparable, keys[len(results) :], strict=True):
         if key[0] is not None and key not in keys[: len(results)]:

@@ -14,7 +14,6 @@ from pathlib import Path
 from halo_forge._util.files import stem
 from halo_forge.errors import quote_path
 from halo_forge.results.find import result_of_run
-from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import Result
 
 # A file in a suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.
@@ -84,7 +83,7 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     hashes = dict(sorted(first_problems, key=lambda problem: problem[1] or ""))  # a known hash replaces None
     if any(name in hashes and len({digest, hashes[name]} - {None}) < 2 for name, digest in second_problems):
         return True
-    is_shard = any(result.setting("shard") for result in (*first, *second))
+    is_shard = any(result.run_record.shard for result in (*first, *second))
     have_same_name = len(names) == 1 and None not in names
     return have_same_name and (not shared_models or is_shard)
 
@@ -93,7 +92,9 @@ def _count_shared_models(first: Sequence[Result], second: Sequence[Result]) -> i
     """How many models ran on both sets. For `benchmark score`, files or folders may be named after the models."""
     counts = [len({result.model for result in first} & {result.model for result in second})]
     for place_of in (_file_name, _folder):
-        a, b = ({place_of(result) for result in group if not is_generated(result.run)} for group in (first, second))
+        a, b = (
+            {place_of(result) for result in group if not result.run_record.is_generated} for group in (first, second)
+        )
         if len(a & b) > 1:  # a single one may be "result.json" or "results/"
             counts.append(len(a & b))
     return max(counts)
@@ -104,8 +105,7 @@ def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]
 
 
 def _problem_set_name(group: Sequence[Result]) -> str | None:
-    names = (result.setting("problems", "name") for result in group)
-    return next((name for name in names if isinstance(name, str) and name), None)
+    return next(filter(None, (result.run_record.problems.name for result in group)), None)
 
 
 def _suite_of(result: Result) -> Path | None:
@@ -150,7 +150,7 @@ def _model_names(
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
 
     def mixes_models(names: dict[str, str]) -> bool:  # only a result of `score` may have another name than its model
-        rows = {(names[path], run.model) for path, run in runs.items() if is_generated(run.run)}
+        rows = {(names[path], run.model) for path, run in runs.items() if run.run_record.is_generated}
         return len(dict(rows)) < len(rows)
 
     models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
@@ -158,7 +158,7 @@ def _model_names(
     files = {result.path: quote_path(stem(result.path)) for result in results}
     folders = {result.path: quote_path(_folder(result)) for result in results}
     places = [names for names in (files, folders) if len(set(names.values())) > 1 and not mixes_models(names)]
-    sampled = {path: of_runs[path] for path, run in runs.items() if is_generated(run.run)}
+    sampled = {path: of_runs[path] for path, run in runs.items() if run.run_record.is_generated}
     places = [*(names | sampled for names in places), *places]  # a run keeps its model's name, unless that adds rows
     disambiguated = dict(models)  # a path in place of each model name that a benchmark has twice
     for group in groups:

@@ -17,8 +17,8 @@ def episode_limit(result: Result, ending: Ending) -> float | None:
     """The limit behind one of `LIMIT_ENDINGS`; ``None`` if there was none, or if it is not known."""
     if ending is Ending.CONTEXT_FULL:
         return result.tokens.context
-    limit = result.setting("sampling", "agent", "max_steps" if ending is Ending.STEP_LIMIT else "max_cost")
-    return limit if isinstance(limit, int | float) else None
+    agent = result.run_record.agent
+    return agent.max_steps if ending is Ending.STEP_LIMIT else agent.max_cost
 
 
 def unequal_limits(results: Sequence[Result]) -> list[Ending]:
@@ -28,9 +28,9 @@ def unequal_limits(results: Sequence[Result]) -> list[Ending]:
 
 def lower_limits(result: Result, compared: Sequence[Result]) -> list[Ending]:
     """The endings whose limits were higher for another agent. The higher limit puts nobody at a disadvantage."""
-    if not result.setting("sampling", "agent"):
+    if not result.run_record.agent:
         return []
-    agents = [other for other in compared if other.setting("sampling", "agent")]
+    agents = [other for other in compared if other.run_record.agent]
     return [ending for ending in LIMIT_ENDINGS if any(_is_lower(result, other, ending) for other in agents)]
 
 

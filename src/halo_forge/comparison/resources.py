@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from halo_forge.results.hardware.devices import is_remote
 from halo_forge.results.hardware.reserved import reserving_engine
-from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 from halo_forge.types.plan import total
@@ -77,13 +76,13 @@ def _dominates(first: tuple[float, float], second: tuple[float, float]) -> bool:
 
 
 def _size(results: Sequence[Result]) -> float | None:
-    sizes = (result.setting("model", "size_bytes") for result in results)
-    return _largest(size if type(size) is int and 0 < size < 2**63 else None for size in sizes)
+    sizes = (result.run_record.model.size_bytes for result in results)
+    return _largest(size if size is not None and 0 < size < 2**63 else None for size in sizes)
 
 
 def _memory(results: Sequence[Result]) -> float | None:
     """The runs' peak memory. It is unknown for a server or a Python function, whose process is not measured."""
-    if any("://" in _source(result) or result.setting("model", "engine") == "function" for result in results):
+    if any("://" in _source(result) or result.run_record.model.is_function for result in results):
         return None
     return _largest(r.hardware.peak_memory_gb if r.hardware and _shows_memory_needed(r) else None for r in results)
 
@@ -94,7 +93,7 @@ def _gpu_memory(results: Sequence[Result]) -> float | None:
 
 def _shows_memory_needed(result: Result) -> bool:
     """Whether the peak memory depends on the model. A reservation depends on the machine, so it ranks nothing."""
-    return _ran_locally(result) and reserving_engine(result.setting("model")) is None
+    return _ran_locally(result) and reserving_engine(result.run_record.model) is None
 
 
 def _speed(results: Sequence[Result]) -> float | None:
@@ -127,12 +126,12 @@ def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence
 
 def _ran_locally(result: Result) -> bool:
     """Whether all samples came from a model on the run's own machine, so that the model was measured."""
-    is_from_sample_file = "halo_forge" in result.run and not is_generated(result.run)
-    return not (is_from_sample_file or result.setting("model", "remote") or is_remote(_source(result)))
+    is_from_sample_file = result.run_record.is_ours and not result.run_record.is_generated
+    return not (is_from_sample_file or result.run_record.model.remote or is_remote(_source(result)))
 
 
 def _source(result: Result) -> str:
-    return str(result.setting("model", "source"))
+    return result.run_record.model.source or ""
 
 
 def _largest(values: Iterable[float | None]) -> float | None:

@@ -44,7 +44,15 @@ OFF_VALUES: dict[str, float] = {
 LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # the settings that llama.cpp and Ollama name differently
 LLAMACPP_SAMPLER_ORDER = ("penalties", "temperature", "top_k", "top_p", "min_p")
 _HUB_ID = re.compile(r"[\w-][\w.-]*/[\w-][\w.-]*", re.ASCII)  # Qwen/Qwen2.5-Coder-0.5B
-_NOT_IN_IDENTITY = ("protocol", "tries", "needs_chat", "reuses_prompts", "offers_tools", "needs_long_context")
+_NOT_IN_IDENTITY = (
+    "protocol",
+    "tries",
+    "needs_chat",
+    "reuses_prompts",
+    "offers_tools",
+    "needs_long_context",
+    "whole_completions",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +119,7 @@ class SamplingSettings:
     fim_template: str | None = None  # for fill-in-the-middle: a name in `fim.TEMPLATES`, or a template's text
     think_room: int | None = None  # a part of `limit`
     needs_long_context: bool = False  # whether conversations are so long that they should get all the context that fits
+    whole_completions: bool = False  # whether a completion may continue after its function
 
     def __post_init__(self) -> None:
         for name, neutral in OFF_VALUES.items():  # normalise, so that top_k=0 and top_k=None give the same identity

@@ -19,6 +19,7 @@ from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, thi
 
 FENCE_TOKENS = 8  # enough for a code fence (```) and its line break, even if each character is a token
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
+MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
 CONVERSATION_CONTEXT = 32_768  # minimum context for a conversation, in tokens, if the model supports it
 # Code that no tokenizer's normalisation changes: ASCII in lower case, with no white space at either end.
 _TEST_PREFIX, _TEST_SUFFIX = "def add(a, b):\n    total = a +", "b\n    return total"

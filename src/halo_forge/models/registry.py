@@ -249,7 +249,8 @@ def check_request(request: EngineRequest) -> None:
     if request.concurrency is not None and source.address is None:
         raise ModelError(f"--concurrency is for servers; {source.engine} chooses its own concurrency")
     if request.gpus not in (None, 1, "all") and source.engine not in (*GGUF_ENGINES, *_CHECKPOINT_ENGINES):
-        raise ModelError(f"--gpus is for models that halo-forge loads itself, not for engine {source.engine}")
+        what = "a server" if source.engine == SERVER else f"engine {source.engine}"
+        raise ModelError(f"--gpus is for models that halo-forge loads itself, not for {what}")
     if source.headers and source.engine != SERVER:
         raise ModelError(f"--header is for servers; engine {source.engine} does not send it")
     Credentials.of(None, source.headers, os.environ)  # reports a missing variable before anything slow begins

@@ -1,4 +1,4 @@
-"""How many tokens an answer may have, and who chose that.
+"""How many tokens an answer may have.
 
 This belongs to a run, and is the same for every engine. What a request to a server says is up to
 `halo_forge.models.remote.request_limit`.
@@ -6,20 +6,11 @@ This belongs to a run, and is the same for every engine. What a request to a ser
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from enum import Enum, auto
+from dataclasses import dataclass
 
 ANSWER_TOKENS = 4096  # the default of --max-tokens
 FORMER_DEFAULT_TOKENS = 512  # its default up to version 1.2
 USUAL_ANSWER_TOKENS = 512  # for estimates: most answers are shorter, apart from their thinking
-
-
-class Origin(Enum):
-    """Where a token limit comes from."""
-
-    DEFAULT = auto()
-    FORMER_DEFAULT = auto()  # a stored run of version 1.2 or earlier keeps its limit
-    CHOSEN = auto()  # by an option, a protocol or the problem
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,17 +25,11 @@ class TokenLimit:
     max_tokens: int
     think_budget: int | None = None
     think_room: int | None = None
-    is_former_default: bool = field(default=False, compare=False)
 
     @property
-    def origin(self) -> Origin:
-        if self.think_budget is None and self.think_room is not None:
-            return Origin.DEFAULT
-        return Origin.FORMER_DEFAULT if self.think_budget is None and self.is_former_default else Origin.CHOSEN
-
-    @property
-    def is_default(self) -> bool:
-        return self.origin is Origin.DEFAULT
+    def has_room(self) -> bool:
+        """Whether the limit includes `think_room`, which a server that refuses so many tokens need not get."""
+        return self.think_budget is None and self.think_room is not None
 
     @property
     def total(self) -> int:

@@ -68,7 +68,7 @@ def shown_tests_warning(problems: Sequence[Problem]) -> str | None:
         return None
     show = "shows all its tests or has" if count == 1 else "show all their tests or have"
     return (
-        f"warning: {count} of {pluralise(len(problems), 'problem')} {show} no input, so training on such problems "
+        f"{count} of {pluralise(len(problems), 'problem')} {show} no input, so training on such problems "
         "can teach a model to repeat the expected values; prefer a set with hidden tests"
     )
 

@@ -34,7 +34,7 @@ SIDE_STEP_TITLES = {SideStepKind.SIDE: "side conversation", SideStepKind.SUMMARY
 
 def is_agent(result: Result) -> bool:
     """Whether the model worked as an agent, even if no episode has a verdict yet."""
-    return result.agent is not None or result.setting("sampling", "agent") is not None
+    return result.agent is not None or bool(result.run_record.agent)
 
 
 def episode_warnings(episode: Episode) -> tuple[str, ...]:
@@ -49,8 +49,8 @@ def effort_lines(result: Result) -> Iterator[str]:
     agent, tokens = result.agent, result.tokens
     if agent is None:
         return
-    if (program := result.setting("sampling", "agent", "program")) is not None:
-        parts = str(result.setting("sampling", "agent", "program_version") or "").split(", ")
+    if (program := result.run_record.agent.program) is not None:
+        parts = (result.run_record.agent.program_version or "").split(", ")
         version = ", ".join(part for part in parts if not part.startswith("sha256:"))  # a hash tells a reader nothing
         yield f"agent program: {program} {version}".rstrip()
     errors = pluralise(agent.format_errors, "format error")

@@ -55,14 +55,14 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
         if step.told is not None:  # a message that the agent program sent before this step
             steps.append({"source": "user", "message": step.told, **aside})
         steps.append(_agent_step(step, number, prices) | aside)
-    settings = result.setting("sampling", "agent") or {}
-    version = settings.get("program_version") if "program" in settings else result.setting("halo_forge") or __version__
+    settings = result.run_record.agent
+    version = settings.program_version if settings.program else result.run_record.halo_forge or __version__
     agent = without_none(
-        name=settings.get("program", "halo-forge"),
+        name=settings.program or "halo-forge",
         version=version or "unknown",
         model_name=result.model,
         tool_definitions=tools_of(episode) or None,
-        extra=settings or None,
+        extra=settings.to_json() or None,
     )
     document: JSONObject = {
         "schema_version": "ATIF-v1.8",

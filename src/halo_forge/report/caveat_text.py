@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from rich.text import Text
 
 from halo_forge.types import Caveat
+from halo_forge.types.events import WARNING_LABEL, as_warning
 
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
@@ -63,7 +64,7 @@ class CaveatLine(NamedTuple):
     @property
     def label(self) -> str:
         """The word before the sentence."""
-        return "note" if self.severity is Severity.NOTE else "WARNING"
+        return "note" if self.severity is Severity.NOTE else WARNING_LABEL
 
     def __str__(self) -> str:
         return f"{self.label}: {self.sentence}"
@@ -133,7 +134,7 @@ def compared_lines(compared: Comparison | Leaderboard, *, has_endings: bool = Fa
 
 def remark_line(remark: str) -> CaveatLine:
     """The line for one of a comparison's remarks."""
-    sentence = remark.replace("WARNING: ", "", 1)  # a leaderboard may put benchmarks' names before it
+    sentence = remark.replace(as_warning(""), "", 1)  # a leaderboard may put benchmarks' names before it
     return CaveatLine(Severity.NOTE if sentence == remark else Severity.WARNING, sentence)
 
 

@@ -15,7 +15,6 @@ from halo_forge.comparison.limited_episodes import episode_limit, limited_counts
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import pluralise
 from halo_forge.results.caveats import caveats_of
-from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import Result
 from halo_forge.results.token_limits import can_finish, higher_limit
 from halo_forge.results.tries import first_try
@@ -85,7 +84,7 @@ def how_to_finish(results: Sequence[Result]) -> str:
 
 def _equalising(results: Sequence[Result]) -> Iterator[str]:
     """What gives each agent the highest of the limits that have ended episodes."""
-    agents = [result for result in results if result.setting("sampling", "agent")]
+    agents = [result for result in results if result.run_record.agent]
     for ending in unequal_limits(agents):
         lower = [one for one in agents if ending in lower_limits(one, agents)]
         highest = next((one for one in agents if one not in lower), agents[0])
@@ -99,8 +98,8 @@ def _equalising(results: Sequence[Result]) -> Iterator[str]:
 
 def _needs_new_run(result: Result, ending: Ending) -> bool:
     is_of_version_1_4 = not any(count.limited for count in (result.problems or {}).values())
-    lacks_echo = is_of_version_1_4 and result.setting("sampling", "agent", "format") == AgentFormat.TOOLS
-    return bool(result.setting("sampling", "agent", "program")) or (lacks_echo and ending is not Ending.STEP_LIMIT)
+    lacks_echo = is_of_version_1_4 and result.run_record.agent.format == AgentFormat.TOOLS
+    return bool(result.run_record.agent.program) or (lacks_echo and ending is not Ending.STEP_LIMIT)
 
 
 def _step(result: Result) -> str:
@@ -110,12 +109,14 @@ def _step(result: Result) -> str:
     option = shlex.join(word for pair in higher_limit(result).items() for word in pair)
     if not can_finish(result):
         option += " --fresh"
-    if not is_generated(result.run):
-        return f"repeat the benchmark run that wrote {result.setting('samples_file', 'name')} with {option}"
-    if "looks" in result.run and "part_of" not in result.run:
+
+    run = result.run_record
+    if not run.is_generated:
+        return f"repeat the benchmark run that wrote {run.samples_file.name} with {option}"
+    if run.looks and run.part_of is None:
         return f"repeat benchmark decide with {option}"
-    path = str(result.setting("part_of") or result.path)
-    if not isinstance(options := result.setting("options"), list) or not path:
+    path = run.part_of or result.path
+    if run.options is None or not path:
         return f"repeat the benchmark run of {path or result.name} with {option}"
-    words = [with_home(str(word)) for word in options if str(word).partition("=")[0] not in higher_limit(result)]
+    words = [with_home(word) for word in run.options if word.partition("=")[0] not in higher_limit(result)]
     return f"run `halo-forge benchmark run {shlex.join(words)} {option} --output {shlex.quote(path)}`"

@@ -61,10 +61,10 @@ class _NotebookDisplay(Display):
 def result_table(result: Result) -> str:
     """The rates of a result with their intervals, and its caveats, as HTML."""
     title = escape(result.model or result.name)
-    if (problems := result.setting("problems", "name")) is not None:
-        title += f" on {escape(str(problems))}"
+    if (problems := result.run_record.problems.name) is not None:
+        title += f" on {escape(problems)}"
     if result.total is not None:
-        title += f": {pluralise(result.total, 'problem')}{escape(format_period(result.setting('problems', 'dates')))}"
+        title += f": {pluralise(result.total, 'problem')}{escape(format_period(result.run_record.problems.dates))}"
     if result.samples.total:  # another tool's file may not count them
         title += f", {pluralise(result.samples.total, 'sample')}"
     hidden_rates = ("pass_rate", "compile_rate") if is_agent(result) else ("pass_rate",)

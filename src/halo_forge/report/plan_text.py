@@ -17,6 +17,7 @@ from halo_forge.report.escaping import printable
 from halo_forge.report.numbers import format_dollars, format_period, format_significant
 from halo_forge.report.training_plan_text import estimate_rows, phase_table
 from halo_forge.types import JSONObject
+from halo_forge.types.events import WARNING_LABEL
 from halo_forge.types.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, TrainingPlan, Typical, total
 
 _UNKNOWN = "not known"
@@ -47,7 +48,7 @@ def _training_rows(plan: DryRun, training: TrainingPlan) -> Iterator[_Row]:
         yield from sorted(_disk_rows(plan), key=lambda row: row[0] != "disk")  # next to the line on the models
         yield from _token_rows(plan)
     of_runs = (row for run in plan.runs for row in _run_rows(run))
-    yield from dict.fromkeys(row for row in of_runs if row[0] in ("language", "at once", "engine", "WARNING"))
+    yield from dict.fromkeys(row for row in of_runs if row[0] in ("language", "at once", "engine", WARNING_LABEL))
     yield from _precision_rows(plan)
     yield from _note_rows(plan)
 
@@ -107,7 +108,7 @@ def _run_rows(run: RunPlan) -> Iterator[_Row]:
         done = f" ({run.judged:,} done)" if run.judged else ""
         yield "work", f"{pluralise(run.samples, 'sample')} to judge{done}"
     yield "result", run.output
-    yield from (("WARNING", warning) for warning in run.warnings)
+    yield from ((WARNING_LABEL, warning) for warning in run.warnings)
 
 
 def _language_text(run: RunPlan) -> str:

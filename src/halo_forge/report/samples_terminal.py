@@ -115,7 +115,7 @@ class ProblemView:
         for index, steps in problem.playing.items():
             state = "being played" if is_running(result) else "interrupted"
             yield Text(f"\n── episode {index}: {state}, {pluralise(len(steps), 'step')} so far", "bold")
-            form = AgentFormat.TEXT if result.setting("sampling", "agent", "format") == "text" else AgentFormat.TOOLS
+            form = AgentFormat.TEXT if result.run_record.agent.format == "text" else AgentFormat.TOOLS
             yield from self._steps(steps, form, "still running" if is_running(result) else "interrupted")
         if not (problem.judged or problem.waiting or problem.playing):
             yield Text("\nNo reply of the model is stored for this problem.")

@@ -27,7 +27,6 @@ from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.caveats import caveats_of, step_limit_advice
 from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.failure_facts import Fact, count_facts
-from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
 from halo_forge.results.stages import is_greedy
 from halo_forge.results.token_limits import can_finish, has_cut_thinking, higher_limit
@@ -103,8 +102,9 @@ def next_steps(
     """
     if result.total_missing:  # the caveat already says how to resume, which is the only sensible next step
         return
-    judged, sampling = result.samples.total, result.run["sampling"] if is_generated(result.run) else None
-    if rerun and sampling is not None:  # otherwise the samples came from a file
+    run = result.run_record
+    judged = result.samples.total
+    if rerun and run.is_generated:  # otherwise the samples came from a file
         is_code_cut = any(caveat.option == "--max-tokens" for caveat in result.caveats)
         if has_cut_thinking(result) or (is_code_cut and (result.samples.cut or 0) > _CUT_THRESHOLD * judged):
             command = rerun(higher_limit(result))
@@ -112,9 +112,9 @@ def next_steps(
                 yield "finish the answers that were cut; the others are kept", command
             else:
                 yield "start over with more room, since the cut answers cannot be continued", f"{command} --fresh"
-    if rerun and result.can_continue and result.agent is not None:
+    if rerun and result.can_continue and result.agent is not None and run.agent.max_steps is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
-        doubled_steps = 2 * result.setting("sampling", "agent", "max_steps")
+        doubled_steps = 2 * run.agent.max_steps
         description = f"continue {at_limit} that reached the step limit; the others are kept"
         yield description, rerun({"--max-steps": str(doubled_steps)})
     if result.samples.passed < judged and not has_page:
@@ -122,10 +122,10 @@ def next_steps(
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
     max_k = max(result.pass_at_k, default=1)
     is_cheap = not is_agent(result)  # ten times as many episodes may take weeks
-    would_differ = sampling is not None and not is_greedy(result)
-    if rerun and is_cheap and would_differ and result.common_failure is None and max_k > result.run["samples"]:
+    would_differ = run.is_generated and not is_greedy(result)
+    if rerun and is_cheap and would_differ and result.common_failure is None and max_k > (run.samples or 0):
         yield f"add samples for pass@{max_k}; existing samples are reused", rerun({"--samples": str(max_k)})
-    if result.run["problems"]["name"] == "demo":
+    if run.problems.name == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"
         yield "a real benchmark; your own --model is a .gguf file, a directory, a hub id or a server's URL", command
 
@@ -133,30 +133,30 @@ def next_steps(
 def _headline(result: Result) -> Text:
     samples = result.samples.total + result.unscored
     noun = "episode" if is_agent(result) else "sample"
-    period = format_period(result.setting("problems", "dates"))
+    period = format_period(result.run_record.problems.dates)
     size = f"{pluralise(result.total or 0, 'problem')}{period}, {pluralise(samples, noun)}"
     if (progress := result.unfinished) is not None:
         size += " so far" + (f", and {progress.waiting} not judged yet" if progress.waiting else "")
-    problems = str(result.setting("problems", "name"))
+    problems = str(result.run_record.problems.name)
     return Text.assemble((str(result.model), "bold"), " on ", (problems, "bold"), f": {size}")
 
 
 def _protocol(result: Result) -> Iterator[Text]:
     """A line that names the harness protocol of the run, if any, and the settings that differ from it."""
-    if (protocol := result.run.get("protocol")) is not None:
+    if protocol := result.run_record.protocol:
         changed = ", ".join(
             f"{value:,} more tokens for thinking" if name == "think_room" else f"{name} {value}"
-            for name, value in protocol.get("changed", {}).items()
+            for name, value in (protocol.changed or {}).items()
         )
         but = f", but with {changed}" if changed else ""
-        yield Text(f"protocol {protocol['name']} ({protocol['harness']}){but}")
+        yield Text(f"protocol {protocol.name} ({protocol.harness}){but}")
 
 
 def _rate_table(result: Result, has_own_ks: bool) -> Table:
     value_title = "so far" if result.unfinished else "value"
     table = plain_table("metric", value_title, _INTERVAL_TITLE, "what it means", right_aligned=[1, 2])
     rates = result.rates
-    meaning = "the source parses" if result.setting("problems", "languages") == ["python"] else "samples that compile"
+    meaning = "the source parses" if result.run_record.problems.languages == ("python",) else "samples that compile"
     if result.swe_bench is not None:
         meaning = "the patch applies, and the source parses"
     if not is_agent(result):  # an agent's compile rate mostly counts empty patches
@@ -316,7 +316,7 @@ def _usage_lines(result: Result) -> Iterator[Text]:
         yield Text("time: " + ", ".join(phases))
     if result.hardware is not None:
         yield from _hardware_lines(result.hardware)
-    if result.setting("sandbox", "tier") == "unsafe":
+    if result.run_record.sandbox.tier == "unsafe":
         yield Text("NO SANDBOX was used: these programs ran with your own rights", "bold red")
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from halo_forge._util.text import format_bytes
 from halo_forge.report.numbers import format_significant
+from halo_forge.types.events import WARNING_LABEL
 from halo_forge.types.plan import Expected, RunPlan, TrainingPlan
 
 
@@ -44,7 +45,7 @@ def estimate_rows(training: TrainingPlan) -> Iterator[tuple[str, str]]:
         if expected is not None:
             amount = " to ".join(dict.fromkeys(map(show, (expected.low, expected.high))))
             yield label, f"about {amount}{unit}, {expected.assumption}"
-    yield from (("WARNING", warning) for warning in training.warnings)
+    yield from ((WARNING_LABEL, warning) for warning in training.warnings)
 
 
 def _rounded(number: float) -> str:

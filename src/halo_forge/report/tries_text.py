@@ -24,7 +24,7 @@ def gain_lines(result: Result) -> Iterator[str]:
     max_tries = result.max_tries
     if max_tries not in gains and result.pass_after_tries.get(max_tries) is not None and result.unfinished is None:
         temperature_hint = " without greedy decoding" if is_greedy(result) else ""
-        option = "" if (result.setting("samples") or 0) >= max_tries else f" (--samples {max_tries})"
+        option = "" if (result.run_record.samples or 0) >= max_tries else f" (--samples {max_tries})"
         yield (
             f"Whether {max_tries} tries with feedback beat asking {max_tries} times is not known: that needs "
             f"{max_tries} judged samples of each problem{option}{temperature_hint}."

@@ -11,21 +11,19 @@ from dataclasses import dataclass, field
 
 from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.early_stop import FENCE_AND_LINE_BREAK, ProgramEnd
-from halo_forge.results.answer_faults import has_completion_prompts
-from halo_forge.results.revisions import is_generated
 from halo_forge.results.schema import AfterCode
-from halo_forge.types import JSONObject, Problem, Sample, SampleForm
+from halo_forge.store.record import RunRecord
+from halo_forge.types import Problem, Sample, SampleForm
 
 # Roughly one token each: " word", "Camel", "_part", a digit, up to two signs, or a line break with its indentation.
 _TOKEN_LIKE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+|.")
 
 
-def could_stop_after_code(run: JSONObject) -> bool:
+def could_stop_after_code(run: RunRecord) -> bool:
     """Whether a run with these settings did not use ``--stop-after-code``, but could have."""
-    sampling = run.get("sampling")
-    if not sampling or not is_generated(run) or "protocol" in run or has_completion_prompts(run):
+    if not run.is_generated or run.protocol or run.has_completion_prompts:
         return False
-    return not sampling.get("stop_after_code") and "agent" not in sampling
+    return not run.sampling.stop_after_code and not run.agent
 
 
 @dataclass(slots=True)

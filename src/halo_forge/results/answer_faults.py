@@ -17,13 +17,10 @@ from halo_forge.answers.extract.blocks import find_fences, parse_blocks
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
 from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.errors import option_of
-from halo_forge.models.messages import as_object
-from halo_forge.results.revisions import is_generated, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
 from halo_forge.types import (
     FinishReason,
-    JSONObject,
     Outcome,
     Problem,
     PromptStyle,
@@ -194,37 +191,34 @@ def _lacks_body(problem: Problem, form: SampleForm, text: str) -> bool:
     return bool(body_starts) and all(syntax.empty_body.match(text, start) for start in body_starts)
 
 
-def has_completion_prompts(run: JSONObject) -> bool:
-    """Whether the model of a run with these settings continued a text, instead of answering in a chat."""
-    return PromptStyle.COMPLETION in (as_object(run.get(part)).get("prompt_style") for part in ("model", "sampling"))
-
-
 def remedy(fault: AnswerFault, result: Result) -> str:
     """What to do about a fault that many of a result's samples have."""
     if fault is AnswerFault.TOKEN_MARKERS:
         return "their tokens were not decoded, so check the tokenizer's files and the version of the server"
-    if not is_generated(result.run):  # the samples came from a file
+    run = result.run_record
+    if not run.is_generated:  # the samples came from a file
         if fault is AnswerFault.CHAT_AS_COMPLETION:
             return "other harnesses would append them to the prompt, so store them under the key 'solution'"
         return "check the prompts with which they were generated, or let benchmark run generate them"
-    is_completion = has_completion_prompts(result.run)
-    protocol = result.setting("protocol", "name")
+    is_completion = run.has_completion_prompts
+    protocol = run.protocol.name
     in_the_way = ["--tries", "--feedback"] if result.max_tries > 1 else []  # the options that need a chat
-    in_the_way += [option_of(name) for name in _CHAT_SETTINGS if result.setting("sampling", name) is not None]
+    in_the_way += [option_of(name) for name in _CHAT_SETTINGS if getattr(run.sampling, name) is not None]
     completion = "--prompt-style completion" + (f" without {' or '.join(in_the_way)}" if in_the_way else "")
     if fault is AnswerFault.LOOPS:
-        has_penalty = (result.setting("sampling", "repetition_penalty") or 1) >= _ADVISED_PENALTY
+        has_penalty = (run.sampling.repetition_penalty or 1) >= _ADVISED_PENALTY
         option = "a higher --repetition-penalty" if has_penalty else f"--repetition-penalty {_ADVISED_PENALTY}"
         penalty = f"{option} ends most loops, and a higher token limit does not"
         return penalty if is_completion else f"if this is a base model, give {completion}; else {penalty}"
     # For the other faults, suspect the prompt's wording first, then its style.
     depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and is_completion)
-    has_no_chat = protocol in PROTOCOLS and PROTOCOLS[protocol].prompt_style is PromptStyle.COMPLETION
+    harness = PROTOCOLS.get(protocol or "")
+    has_no_chat = harness is not None and harness.prompt_style is PromptStyle.COMPLETION
     if has_no_chat or (depends_on_wording and protocol is not None):
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
-    if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
+    if depends_on_wording and run.sampling.prompt_revision == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
-    if result.setting("model", "engine") == "function":  # it refuses --prompt-style
+    if run.model.is_function:  # it refuses --prompt-style
         return "check what the function sends to its model, and what it returns"
     if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"

@@ -15,17 +15,17 @@ from itertools import islice
 from halo_forge._util.facts import remembered
 from halo_forge.errors import HOW_TO_RESUME, pluralise, quote
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.results import answer_faults
-from halo_forge.results.answer_faults import AnswerFault, has_completion_prompts
-from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, is_generated, rejudging_option
+from halo_forge.results.answer_faults import AnswerFault
+from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, rejudging_option
 from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, by_frequency
 from halo_forge.results.vacuous_tests import has_vacuous_test
-from halo_forge.types import Anomaly, Caveat, Feedback, JSONObject, Problem, TestStyle
+from halo_forge.store.record import RunRecord
+from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
 from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
 from halo_forge.types.problem import is_greedy
@@ -54,6 +54,10 @@ class _JudgedRun:
     symptoms: Symptoms
     is_later_try: bool = False  # whether the symptoms are those of the tries after the first
 
+    @property
+    def record(self) -> RunRecord:
+        return self.result.run_record
+
     def share(self, affected: Affected) -> str:
         """How many of all judged samples are affected, as text: ``3 of 16 samples``."""
         if self.is_later_try:
@@ -71,12 +75,6 @@ class _JudgedRun:
         return Caveat(kind, what, advice, len(problems), sum(counts[problem.id].n for problem in problems))
 
 
-def has_sampling_options(run: JSONObject) -> bool:
-    """Whether options control a run's sampling, which they don't for a file of samples or a Python function."""
-    is_function = as_object(run.get("model")).get("engine") == "function"
-    return isinstance(run.get("sampling"), dict) and is_generated(run) and not is_function
-
-
 def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> Iterator[Caveat]:
     """The caveats of a new result. Checks that need the problems' tests find nothing in a set without problems."""
     yield from problems.caveats
@@ -90,7 +88,8 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
         lacks_note = result.judged_by == "compile" and _ONLY_COMPILED not in result.caveats  # up to version 1.4
         return (*result.caveats, _ONLY_COMPILED) if lacks_note else result.caveats
     tokens = result.tokens
-    may_be_cut = tokens.truncated > 0 or not has_sampling_options(result.run)  # a file need not say how a sample ended
+    # A file need not say how a sample ended.
+    may_be_cut = tokens.truncated > 0 or not result.run_record.has_sampling_options
     symptoms = Symptoms(only_reasoning=Affected(tokens.thinking_cut), may_have_cut_thinking=may_be_cut)
     return tuple(_all_caveats(_JudgedRun(result, (), symptoms), result.warnings))
 
@@ -154,9 +153,9 @@ def _mixed_revisions(run: _JudgedRun) -> Iterator[Caveat]:
     if len(run.result.judge_revisions) > 1:
         what = f"the verdicts come from {describe_judges(run.result)}, which may judge the same answer differently"
         advice = f"repeat the command that judged them with {rejudging_option(run.result)}"
-        if is_generated(run.result.run):
+        if run.record.is_generated:
             advice += ", or give the samples to benchmark score"  # a training has no --rejudge
-        elif "samples_file" not in run.result.run:  # only lines were read, and --fresh may generate them again
+        elif not run.record.samples_file:  # only lines were read, and --fresh may generate them again
             advice = "give the samples to benchmark score"
         yield Caveat(MIXED_REVISIONS, what, advice, run.result.total, run.result.samples.total)
 
@@ -182,7 +181,7 @@ def _refused(run: _JudgedRun) -> Iterator[Caveat]:
     rate = mean_pass_at_k([(n, c) for n, c in counts_without_refused if n], 1).value
     if rate is not None:
         what += f"; without them, pass@1 is {rate:.1%}"
-    remedy = "add --retry-refused (in a training, --fresh)" if is_generated(run.result.run) else "sample them again"
+    remedy = "add --retry-refused (in a training, --fresh)" if run.record.is_generated else "sample them again"
     yield _on_samples("refused", affected, what, f"if the server is at fault, fix it, and {remedy}")
 
 
@@ -223,7 +222,7 @@ def _conversation_too_long(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
-    first_server = str(run.result.setting("model", "source")).split(", ")[0]
+    first_server = (run.record.model.source or "").split(", ")[0]
     requested = first_server.partition("#")[2]  # the model's name may be --model-name
     for name, affected in by_frequency(run.symptoms.other_models)[:_MAX_LISTED]:
         what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {requested or run.result.model}"
@@ -317,7 +316,7 @@ def _prompt_cut(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _context_full(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.anomalies.get(Anomaly.CONTEXT_FULL)) is not None:
-        owner = "server" if run.result.setting("model", "engine") in (None, "openai") else "model"
+        owner = "server" if run.record.model.engine in (None, "openai") else "model"
         what = f"the {owner}'s context cut off {run.share(affected)} before the token limit"
         yield _on_samples("context_full", affected, what, _LONGER_CONTEXT_ADVICE.replace("server", owner))
 
@@ -364,7 +363,7 @@ def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn of a temperature at which models write nonsense, which would otherwise look like a low token limit."""
-    temperature, samples = run.result.setting("sampling", "temperature"), run.result.samples
+    temperature, samples = run.record.sampling.temperature, run.result.samples
     counts = run.result.problems or {}
     with_own = [counts[problem.id] for problem in run.problems if problem.sampling.temperature is not None]
     others = samples.total - sum(count.n for count in with_own)  # the samples that have the run's temperature
@@ -373,10 +372,10 @@ def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
     hot = [problem for problem in failing if (problem.sampling.temperature or 0) > _HIGH_TEMPERATURE]
 
     usual = "and code is usually measured at 1 or less"
-    if isinstance(temperature, int | float) and temperature > _HIGH_TEMPERATURE and has_other_failures:
+    if temperature is not None and temperature > _HIGH_TEMPERATURE and has_other_failures:
         what = f"the temperature is {temperature:g}, {usual}"
         yield Caveat("high_temperature", what, "try a lower one before you change anything else", samples=others)
-    elif hot and has_sampling_options(run.result.run):
+    elif hot and run.record.has_sampling_options:
         what = f"the temperature of {run.problem_share(hot)} is above {_HIGH_TEMPERATURE}, {usual}"
         yield run.problem_caveat("high_temperature", hot, what, "lower the problems' own temperature")
 
@@ -387,7 +386,7 @@ def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
     for fault, affected in by_frequency(run.symptoms.answer_faults):
         if affected.samples >= min_samples:
             what = f"{run.share(affected)} {answer_faults.DESCRIPTIONS[fault]}"
-            if fault is AnswerFault.CHAT_AS_COMPLETION and run.result.setting("protocol") is None:
+            if fault is AnswerFault.CHAT_AS_COMPLETION and not run.record.protocol:
                 what += ", so their code blocks were judged"
             yield _on_samples(fault.value, affected, what, answer_faults.remedy(fault, run.result))
 
@@ -397,7 +396,7 @@ def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
         what = f"{run.share(affected)} reached the token limit before the end of the code, and failed"
         caveat = _on_samples("cut_off", affected, what, _more_tokens_advice(run, affected.problems))
         own_limits = {problem.id for problem in run.problems if problem.sampling.max_tokens}
-        option_helps = has_sampling_options(run.result.run) and not own_limits.issuperset(affected.problems)
+        option_helps = run.record.has_sampling_options and not own_limits.issuperset(affected.problems)
         yield replace(caveat, option="--max-tokens") if option_helps else caveat
 
 
@@ -405,14 +404,14 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn about failed episodes that a limit or the agent program ended early, since another setting may help."""
     if (agent := run.result.agent) is None:
         return
-    has_text_format = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
+    has_text_format = run.record.agent.format == AgentFormat.TEXT
     other_format = "tools if the engine has tool calls" if has_text_format else "text"
     if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
         replies = pluralise(agent.cut_replies, "reply", "replies")
         fix_format = f"{replies} reached the token limit, so {_more_tokens_advice(run, run.result.problems or ())}"
-    elif run.result.setting("sampling", "agent", "program") is not None:
+    elif run.record.agent.program is not None:
         fix_format = "check the chat template, or the server's parser of tool calls"
-    elif has_sampling_options(run.result.run):
+    elif run.record.has_sampling_options:
         fix_format = f"try --agent-format {other_format}, or an --agent-config for that format"
     else:  # a Python function cannot call tools
         fix_format = "see in the report how the model writes its commands"
@@ -452,16 +451,14 @@ def step_limit_advice(result: Result) -> str:
 
 def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if most problems have identical samples, which suggests a cache or a server that ignores settings."""
-    sampling, counts = run.result.setting("sampling"), run.result.problems or {}
-    if not isinstance(sampling, dict) or run.result.setting("model", "engine") == "function":
+    sampling, counts = run.record.sampling, run.result.problems or {}
+    if not sampling or run.record.model.is_function:
         return
 
     def should_vary(problem: Problem) -> bool:
         override = problem.sampling.temperature
-        temperature = sampling["temperature"] if override is None else override  # None if the server chose it
-        return (
-            counts[problem.id].n > 1 and temperature is not None and not is_greedy(temperature, sampling.get("top_k"))
-        )
+        temperature = sampling.temperature if override is None else override  # None if the server chose it
+        return counts[problem.id].n > 1 and temperature is not None and not is_greedy(temperature, sampling.top_k)
 
     sampled = [problem for problem in run.problems if should_vary(problem)]
     identical = [problem for problem in sampled if run.symptoms.has_identical_samples(problem)]
@@ -505,7 +502,7 @@ def _no_main(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
     advice = "install it in the environment of --python"
-    if "packages" not in run.result.run:  # the run had no --python
+    if run.record.packages is None:  # the run had no --python
         advice = "name an environment that has it with --python ENV"
     frequent = max(2, answer_faults.MIN_SHARE * run.result.samples.total)
     modules = run.result.missing_modules
@@ -530,7 +527,7 @@ def _is_real_package(name: str, problems: Sequence[Problem]) -> bool:
 
 
 def _old_compiler(run: _JudgedRun) -> Iterator[Caveat]:
-    if (affected := run.symptoms.csharp_errors).samples and run.result.setting("tools", "mcs") is not None:
+    if (affected := run.symptoms.csharp_errors).samples and "mcs" in run.record.tools:
         what = (
             f"{pluralise(affected.samples, 'C# sample')} did not compile with mcs, which also refuses valid C# 7 "
             "(local functions, swaps by tuples, patterns in a switch)"
@@ -555,8 +552,8 @@ def _compared_by_content(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
-    if isinstance(omitted := run.result.setting("model", "omitted_settings"), list | tuple) and omitted:
-        what = f"left out, because the server refuses it: {', '.join(map(str, omitted))}"
+    if omitted := run.record.model.omitted_settings:
+        what = f"left out, because the server refuses it: {', '.join(omitted)}"
         advice = "its own defaults applied, so compare with care"
         yield Caveat("setting_refused", what, advice, run.result.total, run.result.samples.total)
 
@@ -622,12 +619,12 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
 def _more_tokens_advice(run: _JudgedRun, ids: Container[str], *, is_for_thinking: bool = False) -> str:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
     if is_for_thinking and not run.symptoms.may_have_cut_thinking:
-        stop = "--stop" if has_sampling_options(run.result.run) else "a stop sequence"
+        stop = "--stop" if run.record.has_sampling_options else "a stop sequence"
         parser = "if the reasoning has the answer, correct the server's reasoning parser"
         return f"none reached the token limit, so see whether {stop} or the model itself ended them; {parser}"
-    if not has_sampling_options(run.result.run):
+    if not run.record.has_sampling_options:
         return "sample them again with a higher token limit"
-    if is_for_thinking and not has_completion_prompts(run.result.run):  # a budget needs a chat
+    if is_for_thinking and not run.record.has_completion_prompts:  # a budget needs a chat
         return MORE_THINKING_ADVICE
     has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in ids}
     if len(has_own_limit) != 1:  # they differ, or they are not known, as for later tries and unfinished runs

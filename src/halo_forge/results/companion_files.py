@@ -24,7 +24,7 @@ from halo_forge.results.unfinished import RunWatch
 from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
 from halo_forge.results.verdicts import Mismatch, first_mismatch
 from halo_forge.store import RunFiles, Scope, read_samples_file
-from halo_forge.store.identity import read_identity
+from halo_forge.store.identity import stored_record
 from halo_forge.store.lines import decode_as, intact_lines
 from halo_forge.store.pending import read_pending
 from halo_forge.store.tries import read_tries
@@ -85,11 +85,10 @@ def files_of_result(result: Result | Path) -> RunFiles:
 def with_stored_ids(result: Result) -> Result:
     """`result` with the ids in its run's files. Its own have ``~`` for the home directory, but the hashes are equal."""
     with suppress(HaloForgeError, OSError):  # often only the result was copied
-        match read_identity(files_of_result(result)):
-            case {"problems": {"hashes": dict(hashes)}} if result.problems:
-                ids = {key: name for name, digest in hashes.items() for key in (digest, without_home(name))}
-                problems = {ids.get(count.hash or name, name): count for name, count in result.problems.items()}
-                return result.model_copy(update={"problems": problems})
+        if result.problems and (hashes := stored_record(files_of_result(result)).problems.hashes):
+            ids = {key: name for name, digest in hashes.items() for key in (digest, without_home(name))}
+            problems = {ids.get(count.hash or name, name): count for name, count in result.problems.items()}
+            return result.model_copy(update={"problems": problems})
     return result
 
 
@@ -123,9 +122,8 @@ def stored_problems(files: RunFiles) -> dict[str, StoredProblem]:
 
 def scope_of(result: Result, stored_ids: Iterable[str]) -> Scope:
     """The samples that belong to a result. Its run may have more, if an earlier command asked for more."""
-    samples = result.run.get("samples")
     problems = {*stored_ids, *(with_stored_ids(result).problems or {})}
-    return Scope(problems, samples if type(samples) is int else None)
+    return Scope(problems, result.run_record.samples)
 
 
 def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
@@ -174,7 +172,7 @@ def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
 
 def sample_gaps(result: Result, files: RunFiles, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
     """Yield messages if a finished run's samples are missing or do not match its counts, as after a partial copy."""
-    if not files.samples.exists() and ".jsonl" in files.result.suffixes and "halo_forge" not in result.run:
+    if not files.samples.exists() and ".jsonl" in files.result.suffixes and not result.run_record.is_ours:
         yield f"No samples: only verdicts are read from {quote_path(files.result.name)}; benchmark score keeps answers."
         return
     if not files.samples.exists():

@@ -107,7 +107,7 @@ def _missed_by_pattern(sources: Sequence[ResultSource], seen: set[str]) -> Itera
 def _in_order(results: list[Result], *, by_stage: bool) -> list[Result]:
     """Reorder results that come in the order of their files' names, and not in one that the user chose."""
     if is_decision(results):  # with its candidate first, ``--require`` would be inverted
-        results = sorted(results, key=lambda result: result.setting("looks", "role") != "baseline")
+        results = sorted(results, key=lambda result: result.run_record.looks.role != "baseline")
     return in_training_order(results) if by_stage else results
 
 

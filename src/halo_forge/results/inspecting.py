@@ -149,7 +149,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
             raise _NoSuchProblem(result, problem_id, list(counts))
         raise _NoSamples(f"--show: no samples are beside {quote_path(result.path)}; name a run that has its files")
     problems = stored_problems(files)
-    follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
+    follower = StoreFollower(files, Scope({problem_id}, result.run_record.samples).has)
     try:
         first_tries = list(follower.read_new())
         waiting = [sample for key in sorted(follower.waiting) if (sample := follower.waiting_sample(key)) is not None]
@@ -161,7 +161,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
         ) from None
     known_ids = [*problems, *counts]
     # If all of the result's problems are stored, any other samples are those of another command.
-    knows_all = result.unfinished is None and len(problems) == result.setting("problems", "count")
+    knows_all = result.unfinished is None and len(problems) == result.run_record.problems.count
     if pending is not None:  # the problems file may still be that of the earlier result
         known_ids, knows_all = [facts.id for facts in pending.problems], True
     if problem_id not in known_ids and (knows_all or not (first_tries or waiting or playing)):
@@ -190,6 +190,6 @@ def _prompt(result: Result, samples: Iterable[Sample], problem: StoredProblem | 
     for sample in samples:
         if sample.episode is not None and not sample.episode.lacks_requests:
             return sample.episode.task
-    has_program = result.setting("sampling", "agent", "program") is not None
-    is_own_agent = result.setting("sampling", "agent") is not None and not has_program
+    agent = result.run_record.agent
+    is_own_agent = agent and agent.program is None
     return None if problem is None or is_own_agent else problem.prompt

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Sequence
-from dataclasses import fields
+from dataclasses import fields, replace
 from enum import Enum
 
 from halo_forge.errors import ResultFileError, quote_path
@@ -23,11 +23,11 @@ _OMITTED_FIELDS = ("token_ids", "program", "episode")  # not useful in a table, 
 
 def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]:
     """One dict per sample of `result`, with its verdict; see `Result.records`."""
-    if isinstance(whole := result.setting("part_of"), str):  # `benchmark decide` drew these counts from a stored result
+    if (whole := result.run_record.part_of) is not None:  # `benchmark decide` drew these counts from a stored result
         raise ResultFileError(f"{quote_path(result.path)} has only counts; ask for the records of {quote_path(whole)}")
     result = with_stored_ids(first_try(result))
     if not later_tries:  # so their files are not needed
-        result = result.model_copy(update={"later_tries": {}, "run": result.run | {"tries": 1}})
+        result = result.with_run(replace(result.run_record, tries=1)).model_copy(update={"later_tries": {}})
     evidence = evidence_of(result, max_chars=sys.maxsize)
     if gap := next(iter(evidence.gaps), None) or _sign_of_later_run(result, evidence.answers):
         if result.unfinished is None and not os.path.exists(result.path):

@@ -9,18 +9,16 @@ from __future__ import annotations
 import os
 import shlex
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Any
 
 from halo_forge._util.privacy import with_home
 from halo_forge.errors import option_of
-from halo_forge.models.messages import as_object
 from halo_forge.results.schema import Result
+from halo_forge.store.record import RunRecord
 from halo_forge.types import Caveat
 from halo_forge.verifiers.config import DEFAULTS, read_record
 from halo_forge.version import (
-    FIRST_PROMPT_REVISION,
     JUDGE_REVISION,
     PROGRAM_PROMPT_REVISION,
     PROMPT_REVISION,
@@ -31,30 +29,16 @@ MIXED_REVISIONS, OTHER_REVISION = "mixed_revisions", "other_revision"  # kinds o
 _SAMPLES = ".samples.jsonl"
 
 
-def is_generated(run: Mapping[str, Any]) -> bool:
-    """Whether the run asked a model itself. One that judges another run's samples only repeats that one's settings."""
-    return "sampling" in run and "samples_file" not in run
-
-
-def prompt_revision_of(run: Mapping[str, Any]) -> int | None:
-    """The revision of the prompts in a run's settings; ``None`` if halo-forge did not prompt the model."""
-    sampling = run.get("sampling")
-    if not isinstance(sampling, dict):
-        return None
-    revision = sampling.get("prompt_revision")
-    return revision if isinstance(revision, int) else FIRST_PROMPT_REVISION
-
-
-def outdated_prompt_revision(run: Mapping[str, Any]) -> int | None:
+def outdated_prompt_revision(run: RunRecord) -> int | None:
     """The revision of a run's prompts, if a new run of its kind would get a later one."""
-    is_program = "program" in as_object(as_object(run.get("sampling")).get("agent"))
-    revision = prompt_revision_of(run)
-    return revision if revision and revision < (PROGRAM_PROMPT_REVISION if is_program else PROMPT_REVISION) else None
+    revision = run.sampling.prompt_revision
+    newest = PROMPT_REVISION if run.agent.program is None else PROGRAM_PROMPT_REVISION
+    return revision if revision and revision < newest else None
 
 
 def revisions_of(result: Result) -> tuple[int, ...]:
     """The revisions of the judge that gave a result's verdicts; empty if it has none, or is another tool's result."""
-    if not result.judge_revisions and result.total and "halo_forge" in result.run:
+    if not result.judge_revisions and result.total and result.run_record.is_ours:
         return (UNRECORDED_REVISION,)
     return result.judge_revisions
 
@@ -74,7 +58,7 @@ def describe_judges(result: Result) -> str:
 
 def rejudging_option(result: Result) -> str:
     """The option that makes the result's original command judge all samples again."""
-    return "--rejudge" if is_generated(result.run) else "--fresh"
+    return "--rejudge" if result.run_record.is_generated else "--fresh"
 
 
 def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
@@ -98,7 +82,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     samples = _samples_file(result)
     if samples is None:
         return "its samples were not found, so measure it again with this installation"
-    condition = ", if that was benchmark run" if is_generated(result.run) else ""  # a training has no --rejudge
+    condition = ", if that was benchmark run" if result.run_record.is_generated else ""  # a training has no --rejudge
     repeat = f"repeat its command with {rejudging_option(result)}{condition}"
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument(result, compared)
@@ -106,16 +90,16 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if os.path.exists(output):  # `benchmark score` would resume it, and keep verdicts that may be outdated too
         arguments.append("--fresh")
     # `benchmark score` knows only the first try, judges every sample of the file, and gives no shard to merge.
-    gives_other_result = result.max_tries > 1 or _has_other_samples(result, samples) or "shard" in result.run
+    gives_other_result = result.max_tries > 1 or _has_other_samples(result, samples) or bool(result.run_record.shard)
     if gives_other_result or not all(map(str.isprintable, arguments)):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
-    return f"to judge it again, run {command}" + (f", or {repeat}" if is_generated(result.run) else "")
+    return f"to judge it again, run {command}" + (f", or {repeat}" if result.run_record.is_generated else "")
 
 
 def _samples_file(result: Result) -> str | None:
-    source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
-    path = with_home(source_result) if isinstance(source_result, str) else result.path
+    whole = result.run_record.part_of
+    path = result.path if whole is None else with_home(whole)
     results = (path, os.path.realpath(path))  # `path` may be a link such as "latest.json", or "x.samples.jsonl.gz"
     files = (*(name.removesuffix(".gz").removesuffix(".json") + _SAMPLES for name in results), path)
     return next((file for file in files if _SAMPLES in os.path.basename(file) and os.path.isfile(file)), None)
@@ -136,9 +120,9 @@ def _prompts_argument(result: Result, compared: Sequence[Result]) -> str:
     from halo_forge.problems.registry import is_known_set  # slow to import
 
     for other in (result, *compared):
-        if isinstance(recorded := other.setting("prompts"), str) and _hashes(result) <= _hashes(other):
+        if (recorded := other.run_record.prompts) is not None and _hashes(result) <= _hashes(other):
             prompts = with_home(recorded)
-            is_name = is_known_set(prompts) or other.setting("problems", "revision")  # only a download has a revision
+            is_name = is_known_set(prompts) or other.run_record.problems.revision  # only a download has a revision
             if is_name or os.path.exists(prompts):  # the run may have had another working directory
                 return prompts
     return "SET"
@@ -150,12 +134,13 @@ def _hashes(result: Result) -> set[str]:
 
 def judging_options(result: Result) -> Iterator[str]:
     """The options for a result's settings of the judge, except ``--unsafe``. A file of samples records none."""
-    record = read_record(result.run)
+    run = result.run_record
+    record = read_record(run.to_json())
     settings = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
-    settings["protocol"] = result.setting("protocol", "name")
-    for name, limit in (("time_limit", "cpu_s"), ("memory_limit", "memory_mb")):
-        settings[name] = result.setting("limits", limit)  # always, since a set or a protocol has its own defaults
-    settings["python"] = "ENV" if result.setting("packages") else None
+    settings["protocol"] = run.protocol.name
+    settings["time_limit"] = run.limits.cpu_s  # always, since a set or a protocol has its own defaults
+    settings["memory_limit"] = run.limits.memory_mb
+    settings["python"] = "ENV" if run.packages else None
     for name, value in settings.items():
         if isinstance(value, bool):
             yield option_of(name if value else f"no_{name}")

@@ -10,6 +10,7 @@ here. To add a key, add a field here.
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -23,12 +24,12 @@ from pydantic_core import PydanticCustomError
 from halo_forge._compat.pickles import with_new_fields
 from halo_forge._util.privacy import without_home
 from halo_forge._util.text_fields import Label
+from halo_forge.store.record import RunRecord
 from halo_forge.types import Caveat, Estimate, Feedback, JSONObject, Prices
 from halo_forge.types.display import render
 from halo_forge.types.episode import Ending
 from halo_forge.types.verdict import MAX_TRIES
 
-PROMPT_NAMES_STEP_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000
 _MAX_K_DIGITS = 9
@@ -418,6 +419,8 @@ def _caveats_without_home(caveats: tuple[Caveat, ...]) -> tuple[Caveat, ...]:
 class Result(_ResultModel):
     """halo-forge's result file. Rates are fractions from 0 to 1; null means undefined or not measured."""
 
+    __slots__ = ("_run_record",)  # a cache, which copies, pickles and comparisons ignore
+
     total: Annotated[int, Field(strict=True, ge=0, le=_MAX_PROBLEMS)] | None = None
     """problems with at least one judged sample"""
     passed: Count | None = None
@@ -493,6 +496,18 @@ class Result(_ResultModel):
         return self.tokens.completion / self.solved if self.solved and self.tokens.completion is not None else None
 
     @property
+    def run_record(self) -> RunRecord:
+        """`run` as typed fields, in today's form."""
+        record: RunRecord | None = getattr(self, "_run_record", None)
+        if record is None or not record.is_read_from(self.run):  # a user may change `run` in place
+            record = RunRecord.of(copy.deepcopy(self.run))
+            object.__setattr__(self, "_run_record", record)
+        return record
+
+    def with_run(self, record: RunRecord) -> Self:
+        return self.model_copy(update={"run": record.to_json()})
+
+    @property
     def rates(self) -> dict[str, Estimate]:
         """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, ``pass_after_2``, metrics.
 
@@ -524,15 +539,15 @@ class Result(_ResultModel):
     @property
     def max_tries(self) -> int:
         """The maximum number of tries per sample in this run."""
-        tries = self.setting("tries")
-        return tries if type(tries) is int and 1 <= tries <= MAX_TRIES else 1
+        tries = self.run_record.tries
+        return tries if tries is not None and 1 <= tries <= MAX_TRIES else 1
 
     most_tries = max_tries  # alias for the name in earlier releases
 
     @property
     def feedback(self) -> Feedback:
         """What the model was told before a later try."""
-        return Feedback.FULL if self.setting("feedback") == Feedback.FULL else Feedback.ERRORS
+        return Feedback.FULL if self.run_record.feedback == Feedback.FULL else Feedback.ERRORS
 
     @property
     def all_tries(self) -> dict[int, LaterTry]:
@@ -554,7 +569,7 @@ class Result(_ResultModel):
         """Whether some episodes ended at the step limit, and rerunning with a higher limit would continue them."""
         if self.agent is None or (at_limit := self.agent.endings.get(Ending.STEP_LIMIT)) is None:
             return False
-        return self.agent.continuable == at_limit.episodes and not self.setting(PROMPT_NAMES_STEP_LIMIT)
+        return self.agent.continuable == at_limit.episodes and not self.run_record.prompt_names_step_limit
 
     @property
     def total_episodes(self) -> int:
@@ -593,8 +608,7 @@ class Result(_ResultModel):
     @property
     def model(self) -> str | None:
         """The name of the measured model."""
-        name = self.setting("model", "name")
-        return name if isinstance(name, str) else None
+        return self.run_record.model.name
 
     def with_caveats(self, caveats: Iterable[Caveat]) -> Self:
         """A copy that has these caveats, and their sentences as its warnings."""

@@ -41,17 +41,17 @@ def stage_numbers(results: Sequence[Result], *, named: int = 0) -> list[int | No
 
 
 def is_greedy(result: Result) -> bool:
-    return problem.is_greedy(result.setting("sampling", "temperature"), result.setting("sampling", "top_k"))
+    return problem.is_greedy(result.run_record.sampling.temperature, result.run_record.sampling.top_k)
 
 
 def is_decision(results: Sequence[Result]) -> bool:
     """Whether these are only baselines and candidates of `benchmark decide`."""
-    return {str(result.setting("looks", "role")) for result in results} == {"baseline", "candidate"}
+    return {result.run_record.looks.role for result in results} == {"baseline", "candidate"}
 
 
 def in_training_order(results: Sequence[Result]) -> list[Result]:
     """The results with the stages of a training in their order. All other results keep their positions."""
-    baselines = {result.model for result in results if result.setting("looks", "role") == "baseline"}
+    baselines = {result.model for result in results if result.run_record.looks.role == "baseline"}
     if is_decision(results) and len(baselines) == 1:  # the user chose it
         return list(results)
     numbers = stage_numbers(results)
@@ -62,7 +62,7 @@ def in_training_order(results: Sequence[Result]) -> list[Result]:
 
 def _model_path(result: Result) -> str:
     """The model's path, or its name on a server. The address is left out, as each stage may have its own server."""
-    return re.sub(r".*://.*#", "", str(result.setting("model", "source")))
+    return re.sub(r".*://.*#", "", result.run_record.model.source or "")
 
 
 def _file_path(result: Result) -> str:
@@ -93,15 +93,15 @@ def _numbers_from_stage_ids(results: Sequence[Result]) -> Iterator[list[int | No
 
 
 def _stage_ids(result: Result) -> list[str]:
-    stages, weights = result.setting("model", "stages"), result.setting("model", "sha256")
-    if isinstance(stages, list):
-        return list(map(str, stages))
-    return [stage_id(weights)] if isinstance(weights, str) else []
+    model = result.run_record.model
+    if model.stages:
+        return list(model.stages)
+    return [] if model.sha256 is None else [stage_id(model.sha256)]
 
 
 def _numbers_from_names(results: Sequence[Result]) -> list[int | None]:
     """0 for ``sft`` and N for ``cycle_N``, for the models that have no recorded stage ids."""
-    return _numbers_from_paths(results, _STAGE_PATH, skip=lambda result: bool(result.setting("model", "stages")))
+    return _numbers_from_paths(results, _STAGE_PATH, skip=lambda result: bool(result.run_record.model.stages))
 
 
 def _numbers_from_paths(
@@ -112,7 +112,7 @@ def _numbers_from_paths(
     def numbers(path_of: Callable[[Result], str]) -> list[int | None]:
         matches = [None if skip(result) else pattern.search(path_of(result)) for result in results]
         runs = {  # each benchmark may have its own folder of results
-            (str(result.setting("problems", "hash")), os.path.abspath(os.path.expanduser(match["run"])))
+            (result.run_record.problems.hash, os.path.abspath(os.path.expanduser(match["run"])))
             for result, match in zip(results, matches, strict=True)
             if match and match["number"]
         }

@@ -12,7 +12,7 @@ from halo_forge._util.text import natural_sort_key
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
-from halo_forge.results.caveats import find_caveats, has_sampling_options
+from halo_forge.results.caveats import find_caveats
 from halo_forge.results.common_failure import FailureReasons
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.reserved import reservation_note
@@ -37,6 +37,7 @@ from halo_forge.results.symptoms import Symptoms, by_frequency
 from halo_forge.results.verdicts import VerdictDigest
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.store.pending import ProblemFacts
+from halo_forge.store.record import RunRecord
 from halo_forge.types import UNCATEGORIZED, Anomaly, FinishReason, JSONObject, Outcome, Prices, Problem, Verdict
 from halo_forge.types.episode import LIMIT_ENDINGS, Ending, Episode
 from halo_forge.types.usage import NO_TOKENS, Usage
@@ -231,7 +232,7 @@ class Summary:
     def result(
         self,
         ks: Sequence[int],
-        run: JSONObject,
+        run: RunRecord,
         wanted: int,
         *,
         metrics: Sequence[Metric] = (),
@@ -287,7 +288,7 @@ class Summary:
             ),
             unscored=totals.outcomes[Outcome.JUDGE_ERROR],
             missing=wanted - totals.outcomes.total(),
-            worst_case_pass_at_1=_worst_case_pass_at_1(tallies, wanted, run.get("samples")),
+            worst_case_pass_at_1=_worst_case_pass_at_1(tallies, wanted, run.samples),
             outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
             agent=self._episodes.count(),
             tokens=tokens,
@@ -301,14 +302,14 @@ class Summary:
                 pass_at_k={k: estimate.bounds for k, estimate in pass_at_k.items()},
                 metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
             ),
-            common_failure=self._failures.most_common(has_options=has_sampling_options(run)),
+            common_failure=self._failures.most_common(has_options=run.has_sampling_options),
             missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
             answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
             judged_by=judged_by([tally.problem for tally in scored or tallies]),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             verdict_digests=(str(totals.digest),),
             problems=problems,
-            run=run,
+            run=run.to_json(),
         )
 
     def official_rate(self, instances: Sequence[str]) -> SweBenchCount | None:
@@ -343,25 +344,26 @@ def summarize(
     """
     by_id = {problem.id: problem for problem in problems.problems}
     summary = Summary([ProblemFacts.of(problem) for problem in problems.problems], earlier_times)
-    after_code, could_stop = AfterCodeTally(), could_stop_after_code(run)
+    record = RunRecord.of(run)
+    after_code, could_stop = AfterCodeTally(), could_stop_after_code(record)
     for item in judged:
         if (problem := by_id.get(item.sample.problem_id)) is not None:
             summary.add(problem, item)
             if could_stop:
                 after_code.add(problem, item.sample, passed=item.verdict.passed)
-    result = summary.result(ks, run, wanted, metrics=metrics, prices=prices, measured=measured, load_s=load_s)
+    result = summary.result(ks, record, wanted, metrics=metrics, prices=prices, measured=measured, load_s=load_s)
     official_rate = summary.official_rate(instance_ids(problems.problems))
     result = result.model_copy(update={"after_code": after_code.count(), "swe_bench": official_rate})
     return result.with_caveats(find_caveats(result, problems, summary.symptoms))
 
 
-def hardware_notes(run: JSONObject) -> list[str]:
+def hardware_notes(run: RunRecord) -> list[str]:
     notes = []
-    if run["model"].get("engine") == "openai":
+    if run.model.engine == "openai":
         notes.append("a server ran the model; the hardware figures do not include a remote server")
-    if (reservation := reservation_note(run["model"])) is not None:
+    if (reservation := reservation_note(run.model)) is not None:
         notes.append(reservation)
-    if "cluster" in run:
+    if run.cluster:
         notes.append("other machines judged, and their hardware is in no figure")
     return notes
 

@@ -14,13 +14,14 @@ from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.results.result_file import is_problem_id, parse_object
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.store import JudgedSample, RunFiles
+from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.types import JSONObject, Outcome, Problem
 from halo_forge.types.project import SWE_BENCH_REPOSITORIES
 
 PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 MODEL_KEY = "model_name_or_path"
 _FOLDER_SUFFIX = ".swe-bench"
-_KIND_KEY = "official_report"  # only a published report has this key in `Result.run`; its value is one of these two:
+# Only a published report has `RunRecord.official_report`, with one of these values:
 _LISTS_ALL = "all instances"  # the grader's report of a run, which names every graded instance
 _LISTS_RESOLVED = "resolved instances"  # a leaderboard entry or a folder of logs, which may leave out failed instances
 # The instances that a report lists under these keys have failed, unless it also lists them as resolved.
@@ -160,18 +161,18 @@ def _read_log(file: Path) -> bool | None:
 
 def narrow_reports(results: Sequence[Result], notes: list[str]) -> list[Result]:
     """Narrow each published report to the instances that halo-forge's own results have judged. The others are kept."""
-    others = [result.problems for result in results if _KIND_KEY not in result.run and result.problems]
+    others = [result.problems for result in results if not result.run_record.official_report and result.problems]
     if not others:  # only reports name instances, so use those of the grader's reports, or else of all
-        graded = [result for result in results if result.run.get(_KIND_KEY) == _LISTS_ALL]
+        graded = [result for result in results if result.run_record.official_report == _LISTS_ALL]
         others = [{name: count for result in graded or results for name, count in (result.problems or {}).items()}]
         if others[0] and not graded:
             notes.append("failures may be unlisted, so a rate may be too high; add a run of your own that has verdicts")
-    return [_narrowed(result, others, notes) if _KIND_KEY in result.run else result for result in results]
+    return [_narrowed(result, others, notes) if result.run_record.official_report else result for result in results]
 
 
 def _narrowed(report: Result, others: Sequence[Mapping[str, ProblemCount]], notes: list[str]) -> Result:
     """`report` for only the problems of the other results. Raises `ResultFileError` if it is about other instances."""
-    path, kind = quote_path(report.path), report.run[_KIND_KEY]
+    path, kind = quote_path(report.path), str(report.run_record.official_report)
     is_resolved = {name: count.c > 0 for name, count in (report.problems or {}).items()}  # c counts passed samples
     # A result that shares no repository with the report is of another benchmark.
     related = [problems for problems in others if _repositories(problems) & _repositories(is_resolved)]
@@ -205,7 +206,7 @@ def _result(
     resolved = sum(verdicts.values())
     return Result(
         path=path,
-        run={"model": {"name": name}, _KIND_KEY: kind},
+        run=RunRecord(model=ModelRecord(name=name), official_report=kind).to_json(),
         pass_at_k={},
         problems={
             instance: ProblemCount(n=1, c=int(passed), category=(categories or {}).get(instance))

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
 
 from halo_forge.errors import ResultFileError, quote_path
@@ -82,7 +82,7 @@ class AfterTries(Result):
             "cost": cost,
             "timing": Timing(),
             "hardware": None,
-            "run": result.run | {"tries": tries},
+            "run": replace(result.run_record, tries=tries).to_json(),
         }
         return cls.model_construct(result.model_fields_set, **dict(result) | overrides, first_try=result)
 
@@ -101,7 +101,7 @@ def solved_in_any_try(result: Result, tries: int = MAX_TRIES) -> int | None:
 
 def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSample]]:
     """All tries of the samples that a result counts, each with its number; see `read_tries`."""
-    scope = Scope(result.problems or {}, result.setting("samples"))
+    scope = Scope(result.problems or {}, result.run_record.samples)
     first = scope.of(read_samples_file(files.samples)) if result.problems else ()
     return read_tries(files, result.feedback, result.max_tries, first)
 

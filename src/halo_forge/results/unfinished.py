@@ -10,14 +10,13 @@ import contextlib
 import os
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
-from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.caveats import find_caveats
@@ -28,11 +27,12 @@ from halo_forge.results.tries import tries_of, with_tries
 from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.files import is_locked
 from halo_forge.store.following import StoreFollower
-from halo_forge.store.identity import earlier_times, read_identity
+from halo_forge.store.identity import earlier_times, stored_record
 from halo_forge.store.lines import decode_as, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
+from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord
 from halo_forge.store.resume import peek
-from halo_forge.types import CustomTest, Feedback, JSONObject, Problem, SampleKey, SamplingOverrides
+from halo_forge.types import CustomTest, Feedback, Problem, SampleKey, SamplingOverrides
 from halo_forge.types.project import Project, Tree
 
 # A file of a later try, which never gets a result: "x.tries/errors-2.run.json", or the same in a backup.
@@ -58,7 +58,7 @@ def files_of_run(path: str | Path) -> RunFiles | None:
         if not files.run.is_file() or not files.run.stat().st_size:  # an empty one is only a lock
             return None
         has_started = files.samples.exists() or files.pending.exists()  # otherwise the file may be another tool's
-        return files if has_started or "problems" in (read_identity(files) or {}) else None
+        return files if has_started or stored_record(files).problems else None
     except (StoreError, OSError, ValueError):
         return None
 
@@ -113,14 +113,15 @@ class RunWatch:
 
     def _start(self) -> None:
         self._stamp = stamp_of(self.files.pending)  # a new session, which may request other samples, changes it
-        identity = read_identity(self.files) or {}
+        record = stored_record(self.files)
         pending = read_pending(self.files.pending)
-        self._pending, self._knows_tests = pending or _from_identity(identity, self.files), pending is not None
+        self._pending, self._knows_tests = pending or _from_record(record, self.files), pending is not None
         lines = intact_lines(self.files.problems, partial(decode_as, StoredProblem))
         stored = {problem.id: problem for problem in lines}
         self._problems = {facts.id: _bare_problem(facts, stored.get(facts.id)) for facts in self._pending.problems}
-        self._summary = Summary(self._pending.problems, earlier_times(identity))
-        self._scope = Scope(self._problems, self._pending.run.get("samples"))
+        self._summary = Summary(self._pending.problems, earlier_times(record))
+        self._run = RunRecord.of(self._pending.run)
+        self._scope = Scope(self._problems, self._run.samples)
         self.store = StoreFollower(self.files, self._covers)
 
     def _covers(self, key: SampleKey) -> bool:
@@ -157,7 +158,7 @@ class RunWatch:
         )
         requested = max(progress.judged, pending.wanted or 0)
         metrics = [Metric.parse(name) for name in pending.metrics]
-        result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
+        result = self._summary.result(pending.ks, self._run, requested, metrics=metrics, prices=pending.prices)
         result = result.model_copy(update={"unfinished": progress})
         if not self._knows_tests:  # only the pending file says which problems have tests
             result = result.model_copy(update={"judged_by": None})
@@ -203,18 +204,14 @@ def _bare_problem(facts: ProblemFacts, stored: StoredProblem | None) -> Problem:
     )
 
 
-def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:
+def _from_record(record: RunRecord, files: RunFiles) -> PendingResult:
     """Reconstruct a missing ``x.pending.jsonl`` from the stored settings. The sample count may remain unknown."""
-    problems = as_object(identity.get("problems"))
-    samples_file = as_object(identity.get("samples_file"))
-    if not (hashes := as_object(problems.get("hashes"))):  # the first releases did not list the problems
+    facts = tuple(ProblemFacts(name, digest) for name, digest in record.problems.hashes.items())
+    if not facts:  # the first releases did not list the problems
         stored = peek(files)
-        hashes = {name: None for name, _ in stored.judged | stored.waiting}
-    run = {
-        **identity,
-        "model": as_object(identity.get("model")) or {"name": samples_file.get("name")},
-        "problems": {"name": problems.get("name")},
-    }
-    facts = tuple(ProblemFacts(name, digest) for name, digest in hashes.items())
-    wanted = samples_file.get("samples")
-    return PendingResult(run, facts, wanted=wanted if type(wanted) is int else None)
+        names = dict.fromkeys(name for name, _ in stored.judged | stored.waiting)
+        facts = tuple(ProblemFacts(name, None) for name in names)
+
+    model = record.model or ModelRecord(name=record.samples_file.name)
+    run = replace(record, model=model, problems=ProblemsRecord(name=record.problems.name))
+    return PendingResult(run.to_json(), facts, wanted=record.samples_file.samples)

@@ -17,24 +17,21 @@ from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import UserError
-from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.humaneval import IMPLICIT_USING
 from halo_forge.runs.identity import (
-    ASKED,
-    FORMAT,
     VERSION_SEPARATOR,
-    Hashes,
     problem_hashes,
     prompt_hash,
-    stored_hashes,
 )
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
+from halo_forge.store.migrations import FIRST_FORMAT
+from halo_forge.store.record import ProblemsRecord, RunRecord
 from halo_forge.store.resume import peek
-from halo_forge.types import JSONObject, Language, Problem
+from halo_forge.types import Language, Problem
 
 _VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
 _GO_TEST_SETUP = re.compile(r"\Apackage main\s+import \([^)]*\)\n")
@@ -52,7 +49,7 @@ class EarlierProblems:
         are_corrected: whether the problems are now read differently, so that the texts have to be judged again.
     """
 
-    hashes: Hashes | None
+    hashes: ProblemsRecord | None
     renamed: Mapping[str, str]
     are_corrected: bool
 
@@ -65,45 +62,45 @@ def settings_in_version(engine_version: str | None) -> list[str]:
     return runtime + parts[len(software) :]  # the engine's options, whose values may look like versions
 
 
-def with_earlier_model_hash(requested: JSONObject, stored: JSONObject, weights: Path) -> JSONObject:
+def with_earlier_model_hash(requested: RunRecord, stored: RunRecord, weights: Path) -> RunRecord:
     """Adapt the `requested` run settings so that an earlier version's run of a split GGUF model can be resumed.
 
     Earlier versions hashed only the first file of the model, `weights`. If the stored run has that hash, it replaces
     the hash in the returned settings. Otherwise `requested` is returned unchanged.
     """
-    stored_hash = as_object(stored.get("model")).get("sha256")
-    if stored_hash in (None, requested["model"]["sha256"]) or stored_hash != file_sha256(weights):
+    stored_hash = stored.model.sha256
+    if stored_hash in (None, requested.model.sha256) or stored_hash != file_sha256(weights):
         return requested
-    return {**requested, "model": {**requested["model"], "sha256": stored_hash}}
+    return replace(requested, model=replace(requested.model, sha256=stored_hash))
 
 
-def earlier_problems(
-    files: RunFiles, stored: JSONObject, problems: ProblemSet, spec: RunSpec
-) -> EarlierProblems | None:
+def may_have_misread_samples(stored: RunRecord) -> bool:
+    """Up to format 2, files of samples were read in another way."""
+    return stored.format in (FIRST_FORMAT, 2)
+
+
+def earlier_problems(files: RunFiles, stored: RunRecord, problems: ProblemSet, spec: RunSpec) -> EarlierProblems | None:
     """Match `problems` with the problems of the stored run; ``None`` if there is none, or it needs no matching."""
     if not stored:
         return None
-    if stored.get("format") == FORMAT:
-        return _match_corrected_rows(problems, stored)
-    if "format" in stored:  # the first format has no number, and one hash for all problems
-        return _match_each_hash(problems, stored, spec.verifier)
-    return _match_set_hash(files, as_object(stored.get("problems")), problems, spec)
+    if not stored.has_other_format:
+        return _match_corrected_rows(problems, stored.problems)
+    if stored.format == FIRST_FORMAT:
+        return _match_set_hash(files, stored.problems, problems, spec)
+    return _match_each_hash(problems, stored, spec.verifier)
 
 
-def _match_corrected_rows(problems: ProblemSet, stored: JSONObject) -> EarlierProblems | None:
+def _match_corrected_rows(problems: ProblemSet, before: ProblemsRecord) -> EarlierProblems | None:
     """Recognise the problems that version 1.3 misread. The whole hash has to fit, so a user's change does not."""
-    before = stored_hashes(stored)
-    changed = (problem for problem in problems.problems if before["hashes"].get(problem.id) not in (None, problem.hash))
-    corrected = tuple(problem for problem in changed if before["hashes"][problem.id] == _as_in_1_3(problem).hash)
+    changed = (problem for problem in problems.problems if before.hashes.get(problem.id) not in (None, problem.hash))
+    corrected = tuple(problem for problem in changed if before.hashes[problem.id] == _as_in_1_3(problem).hash)
     if not corrected:
         return None
 
     now = problem_hashes(problems.keeping(corrected))
-    for kind in ("prompts", "forms"):
-        before[kind] |= now[kind]
-    for problem in corrected:
-        before.get(ASKED, {}).pop(problem.id, None)
-    return EarlierProblems(before, renamed={}, are_corrected=True)
+    asked = {name: digest for name, digest in before.asked.items() if name not in now.hashes}
+    migrated = replace(before, prompts=before.prompts | now.prompts, forms=before.forms | now.forms, asked=asked)
+    return EarlierProblems(migrated, renamed={}, are_corrected=True)
 
 
 def _as_in_1_3(problem: Problem) -> Problem:
@@ -121,10 +118,10 @@ def _as_in_1_3(problem: Problem) -> Problem:
     return problem
 
 
-def _match_each_hash(problems: ProblemSet, stored: JSONObject, verifier: str) -> EarlierProblems:
+def _match_each_hash(problems: ProblemSet, stored: RunRecord, verifier: str) -> EarlierProblems:
     """Recognise each problem by the stored hash of its prompt."""
-    before = stored_hashes(stored)
-    hashes, prompts = before["hashes"], before["prompts"]
+    before = stored.problems
+    hashes, prompts = before.hashes, before.prompts
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items() if old_id in prompts}
 
     recognised = {}  # stored id -> current problem
@@ -135,27 +132,36 @@ def _match_each_hash(problems: ProblemSet, stored: JSONObject, verifier: str) ->
             recognised[old_id] = problem
     are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
     renamed = {old_id: problem.id for old_id, problem in recognised.items() if old_id != problem.id}
-    migrated = {kind: {renamed.get(name, name): value for name, value in before[kind].items()} for kind in before}
-    migrated["prompts"] |= {problem.id: prompt_hash(problem) for problem in recognised.values()}
+
+    def by_new_id(values: Mapping[str, str]) -> dict[str, str]:
+        return {renamed.get(name, name): value for name, value in values.items()}
+
+    migrated = ProblemsRecord(
+        hashes=by_new_id(hashes),
+        prompts=by_new_id(prompts) | {problem.id: prompt_hash(problem) for problem in recognised.values()},
+        forms=by_new_id(before.forms),
+        asked=by_new_id(before.asked),
+        judged=by_new_id(before.judged),
+    )
     return EarlierProblems(migrated, renamed, are_corrected)
 
 
-def _earlier_variants(problem: Problem, stored: JSONObject, source: str, verifier: str) -> Iterator[Problem]:
+def _earlier_variants(problem: Problem, stored: RunRecord, source: str, verifier: str) -> Iterator[Problem]:
     """Yield the problem, and each variant that the version which wrote `stored` may have read from the same record.
 
     Any other difference is the user's change. Only the fields that `prompt_hash` covers matter.
     """
     yield problem
     yield _as_in_1_3(problem)
-    has_default_language = problem.language_is_inferred and verifier == stored.get("verifier")
-    if stored["format"] in (2, 3, 4):  # these overlooked a suffix, and the language of a prompt that is code
+    has_default_language = problem.language_is_inferred and verifier == stored.verifier
+    if stored.format in (2, 3, 4):  # these overlooked a suffix, and the language of a prompt that is code
         has_default_language |= problem.tests is None and not is_prose(problem.prompt)
         if problem.suffix is not None:
             problem = replace(problem, suffix=None, prompt_is_code=False)
     if has_default_language:  # earlier versions took no language from the prompt
         yield replace(problem, language=Language.CPP if problem.tests is None else Language.PYTHON)
     may_be_data_set_row = problem.language is Language.PYTHON and (problem.tests is not None or problem.any_language)
-    if stored["format"] == 2 and may_be_data_set_row:  # it overlooked tests under other keys, such as `unit_tests`
+    if stored.format == 2 and may_be_data_set_row:  # it overlooked tests under other keys, such as `unit_tests`
         yield replace(problem, language=Language.CPP)
 
     # In the cells of a table, they kept carriage returns and the space after a comma.
@@ -166,15 +172,15 @@ def _earlier_variants(problem: Problem, stored: JSONObject, source: str, verifie
     is_spreadsheet = extension in (".csv", ".tsv", ".xlsx")
     for prompt in dict.fromkeys((problem.prompt, problem.prompt.replace("\n", "\r\n"), f" {problem.prompt}")):
         yield replace(problem, prompt=prompt)
-        if is_spreadsheet and stored["format"] == 2:  # it overlooked columns with other spellings, such as `Language`
+        if is_spreadsheet and stored.format == 2:  # it overlooked columns with other spellings, such as `Language`
             yield from (Problem(problem.id, prompt, language) for language in (problem.language, Language.CPP))
 
 
-def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
+def _match_set_hash(files: RunFiles, stored: ProblemsRecord, problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
     """Find the selection of problems that has the stored hash: as it is read now, or else with its former ids."""
     no_match = EarlierProblems(hashes=None, renamed={}, are_corrected=False)
-    count = stored.get("count")
-    if type(count) is not int or count < 1:
+    count = stored.count
+    if count is None or count < 1:
         return no_match
     candidates, predates_run = [problems.limited(count)], False
     if isinstance(path := spec.prompts, str) and not Path(path).is_fifo():  # reading a pipe again would block
@@ -183,7 +189,7 @@ def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, s
             candidates.append(load_problems(path, count))  # the current selection may differ from the stored one
     candidates = [candidate for candidate in candidates if len(candidate.problems) == count]
     for candidate in candidates:
-        if candidate.hash == stored.get("hash"):
+        if candidate.hash == stored.hash:
             return EarlierProblems(problem_hashes(candidate), {}, are_corrected=False)
     # A single hash cannot show whether the tests or the prompts changed. So the file has to be older than the
     # unfinished run, or the user has to confirm it with --rejudge.
@@ -195,7 +201,7 @@ def _match_set_hash(files: RunFiles, stored: JSONObject, problems: ProblemSet, s
         renamed = {former_ids[problem.id]: problem.id for problem in candidate.problems if problem.id in former_ids}
         with_old_ids = [replace(problem, id=former_ids.get(problem.id, problem.id)) for problem in candidate.problems]
         has_all_sampled = sampled <= {*renamed, *(problem.id for problem in candidate.problems)}
-        is_likely = candidate.name == stored.get("name") and (has_all_sampled or candidate is candidates[-1])
-        if problems_hash(with_old_ids) == stored.get("hash") or (is_trusted and is_likely):
+        is_likely = candidate.name == stored.name and (has_all_sampled or candidate is candidates[-1])
+        if problems_hash(with_old_ids) == stored.hash or (is_trusted and is_likely):
             return EarlierProblems(problem_hashes(candidate), renamed, are_corrected=True)
     return no_match

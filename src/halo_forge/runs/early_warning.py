@@ -36,7 +36,7 @@ def warn_on_truncated_thinking(
             if not is_chat():  # a budget needs chat prompts
                 options = f"--max-tokens {tokens}{fresh} (if a problem has its own max_tokens, raise that)"
             what = f"{cut} of the last {seen} samples used up their tokens (at most {limit}) while thinking"
-            listener(Note(f"{what}, and gave no final answer; stop with Ctrl-C, and add {options}", alarming=True))
+            listener(Note.warning(f"{what}, and gave no final answer; stop with Ctrl-C, and add {options}"))
         yield sample
 
 

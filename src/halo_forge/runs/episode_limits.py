@@ -7,21 +7,22 @@ a second chance, and so inflate the result. `halo_forge.store.reopening` edits t
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from halo_forge.errors import StoreError, pluralise, quote_path
 from halo_forge.models.messages import as_object
-from halo_forge.models.prompting import CONVERSATION_CONTEXT
+from halo_forge.models.prompting import CONVERSATION_CONTEXT, MESSAGE_TOKENS
 from halo_forge.runs import step_limit
 from halo_forge.runs.spec import PhaseSpec, RunSpec
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.store import RunFiles, Scope
+from halo_forge.store.record import RunRecord
 from halo_forge.store.reopening import stored_samples
-from halo_forge.types import JSONObject, Sample
+from halo_forge.types import Sample
 from halo_forge.types.episode import Ending, Episode
+from halo_forge.types.events import Note
 
 _CONTEXT_OPTIONS = ("context=", "max_model_len=")  # of llama.cpp and of vLLM
-_MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +35,7 @@ class RaisedLimits:
         scope: the requested samples. Each episode records its context, so the others can continue later.
     """
 
-    stored: JSONObject
+    stored: RunRecord
     spec: RunSpec
     config: AgentConfig | None = None
     context: int | None = None
@@ -47,17 +48,17 @@ class RaisedLimits:
     @property
     def has_higher_cost(self) -> bool:
         """Whether the file of ``--agent-config`` has a higher ``cost_limit`` or none, and no other change."""
-        agent, config = _agent(self.stored), self.config
-        if config is None or (old := agent.get("max_cost")) is None or self.spec.prices is None:
+        agent, config = self.stored.agent, self.config
+        if config is None or (old := agent.max_cost) is None or self.spec.prices is None:
             return False
         is_higher = config.max_cost is None or config.max_cost > old
-        return is_higher and config.name_with(old) == agent.get("prompts")
+        return is_higher and config.name_with(old) == agent.prompts
 
     @property
     def follows_context(self) -> bool:
         """Whether a longer context continues episodes. A training has used them, and rejudging asks no model."""
         is_allowed = not (self.spec.rejudge or isinstance(self.spec, PhaseSpec))
-        return self.config is not None and bool(_agent(self.stored)) and is_allowed
+        return self.config is not None and bool(self.stored.agent) and is_allowed
 
     @property
     def may_continue(self) -> bool:
@@ -80,31 +81,32 @@ class RaisedLimits:
         is_full = episode is not None and episode.ending is Ending.CONTEXT_FULL and episode.can_continue
         return is_full and self.follows_context and (self.scope is None or self.scope.has(sample.key))
 
-    def applied(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
+    def applied(self, files: RunFiles, requested: RunRecord) -> RunRecord:
         """The `stored` settings, with those `requested` limits that have risen."""
         self._refuse_steps_in_file(files)
+        agent = self.stored.agent
         if self.has_more_steps:
-            stored = step_limit.with_limit(stored, self.spec.max_steps)
+            agent = replace(agent, max_steps=self.spec.max_steps)
         if self.has_higher_cost:
-            now = _agent(requested)
-            agent = _agent(stored) | {"max_cost": now["max_cost"], "prompts": now["prompts"]}
-            if now["max_cost"] is None:  # the prices are recorded only for a limit
-                agent["prices"] = None
-            stored = stored | {"sampling": stored["sampling"] | {"agent": agent}}
+            now = requested.agent
+            prices = None if now.max_cost is None else agent.prices  # they are recorded only for a limit
+            agent = replace(agent, max_cost=now.max_cost, prompts=now.prompts, prices=prices)
+
+        stored = self.stored.with_agent(agent)
         return _with_longer_context(files, stored, requested) if self.follows_context else stored
 
     def _refuse_steps_in_file(self, files: RunFiles) -> None:
         """The error for other settings would advise a new run, which is not needed."""
-        agent, config, steps = _agent(self.stored), self.config, step_limit.step_limit(self.stored)
+        agent, config, steps = self.stored.agent, self.config, self.stored.agent.max_steps
         if config is None or config.content is None or steps is None or (config.max_steps or 0) <= steps:
             return
-        if config.name_with(agent.get("max_cost"), steps) == agent.get("prompts"):
+        if config.name_with(agent.max_cost, steps) == agent.prompts:
             raise StoreError(
                 f"{quote_path(str(files.result))} has a step_limit of {steps}; to continue it, keep that in the file "
                 f"of --agent-config, and give --max-steps {config.max_steps}"
             )
 
-    def check(self, files: RunFiles, requested: JSONObject) -> None:
+    def check(self, files: RunFiles, requested: RunRecord) -> None:
         """Raise `StoreError` unless continuing equals a run that had the higher limits from the start."""
         if self.has_more_steps:
             step_limit.check_continuable(files, self.stored, requested)
@@ -112,35 +114,41 @@ class RaisedLimits:
             return
 
         start = f"{quote_path(str(files.result))} cannot continue at a higher cost_limit"
-        advice = f"keep {_agent(self.stored)['max_cost']:g}, or start a new run with another --output"
+        advice = f"keep {self.stored.agent.max_cost:g}, or start a new run with another --output"
         if self.config.mentions_cost_limit:
             raise StoreError(f"{start}: its prompts name the limit, so the model has planned for that one; {advice}")
         if not all(episode.can_continue for episode in _episodes(files) if episode.ending is Ending.COST_LIMIT):
             raise StoreError(f"{start}: an earlier version did not store what the server needs back; {advice}")
 
-    def notes(self, files: RunFiles) -> Iterator[str]:
+    def notes(self, files: RunFiles) -> Iterator[Note]:
         """What happens when the run is opened."""
+        agent = self.stored.agent
         effect = "the episodes that reached it continue, and the others are kept"
         if self.has_more_steps:
-            yield f"the step limit rises from {step_limit.step_limit(self.stored)} to {self.spec.max_steps}: {effect}"
+            yield Note(f"the step limit rises from {agent.max_steps} to {self.spec.max_steps}: {effect}")
         if self.has_higher_cost:
-            yield f"the cost limit of ${_agent(self.stored)['max_cost']:g} is raised: {effect}"
-        if not _agent(self.stored) or self.context is None:
-            return
+            yield Note(f"the cost limit of ${agent.max_cost:g} is raised: {effect}")
+        if agent and self.context is not None:
+            yield from self._context_notes(files, self.context)
 
-        longer = f"the context now has {self.context:,} tokens"
-        if any(self.continues(line.sample) for line in stored_samples(files, self.waits_for_context)):
-            yield f"{longer}: the episodes that filled a shorter one continue"
-        final = (one for one in _episodes(files) if one.ending is Ending.CONTEXT_FULL and not one.can_continue)
-        if count := sum(self.context > _filled_context(episode) for episode in final):
-            yield (
-                f"WARNING: {longer}, but {pluralise(count, 'stored episode')} that filled a shorter one cannot "
+    def _context_notes(self, files: RunFiles, context: int) -> Iterator[Note]:
+        some_continue = False
+        final = set()
+        for line in stored_samples(files, lambda _: True):
+            episode = line.sample.episode
+            if episode is not None and episode.ending is Ending.CONTEXT_FULL and context > _filled_context(episode):
+                some_continue |= self.continues(line.sample)
+                if not episode.can_continue:
+                    final.add(line.sample.key)
+
+        longer = f"the context now has {context:,} tokens"
+        if some_continue:
+            yield Note(f"{longer}: the episodes that filled a shorter one continue")
+        if final:
+            yield Note.warning(
+                f"{longer}, but {pluralise(len(final), 'stored episode')} that filled a shorter one cannot "
                 "continue; for a score at the longer context, start a new run with another --output"
             )
-
-
-def _agent(settings: JSONObject) -> JSONObject:
-    return as_object(as_object(settings.get("sampling")).get("agent"))
 
 
 def _episodes(files: RunFiles) -> Iterator[Episode]:
@@ -155,11 +163,11 @@ def _filled_context(episode: Episode) -> int:
     for step in episode.steps:
         messages = [step.format_error or "", *(call.output or "" for call in step.calls)]
         tokens = (step.prompt_tokens or tokens) + (step.n_tokens or len(step.text))
-        tokens += sum(len(message.encode(errors="replace")) + _MESSAGE_TOKENS for message in messages)
+        tokens += sum(len(message.encode(errors="replace")) + MESSAGE_TOKENS for message in messages)
     return tokens
 
 
-def _with_longer_context(files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
+def _with_longer_context(files: RunFiles, stored: RunRecord, requested: RunRecord) -> RunRecord:
     """The `stored` settings with the requested option for the context, if it is higher and nothing else differs."""
     old, old_rest = _chosen_context(stored)
     new, new_rest = _chosen_context(requested)
@@ -170,21 +178,19 @@ def _with_longer_context(files: RunFiles, stored: JSONObject, requested: JSONObj
     if new <= old:
         return stored
 
-    fields = requested["sampling"].get("request_fields")
-    return stored | {
-        "model": stored["model"] | {"runs_as": requested["model"].get("runs_as")},
-        "sampling": stored["sampling"] | ({"request_fields": fields} if fields else {}),
-    }
+    fields = requested.sampling.request_fields or stored.sampling.request_fields
+    model = replace(stored.model, runs_as=requested.model.runs_as)
+    return replace(stored, model=model, sampling=replace(stored.sampling, request_fields=fields))
 
 
-def _chosen_context(settings: JSONObject) -> tuple[int | None, object]:
+def _chosen_context(settings: RunRecord) -> tuple[int | None, object]:
     """The context that an engine's option or Ollama's ``num_ctx`` sets, and all other such options and fields."""
-    fields = as_object(as_object(settings.get("sampling")).get("request_fields"))
+    fields = settings.sampling.request_fields or {}
     ollama = dict(as_object(fields.get("options")))
     context = str(ollama.pop("num_ctx", ""))
 
     others = []
-    for option in as_object(settings.get("model")).get("runs_as") or ():
+    for option in settings.model.runs_as or ():
         if option.startswith(_CONTEXT_OPTIONS):
             context = option.partition("=")[2]
         else:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 
-from halo_forge.errors import HOW_TO_RESUME, PhaseFailed, pluralise, stop_if_cancelled
+from halo_forge.errors import HOW_TO_RESUME, NeedsNewRun, PhaseFailed, PhaseNeedsNewRun, pluralise, stop_if_cancelled
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.runs.counts import Counts
@@ -19,7 +19,7 @@ from halo_forge.runs.failing_references import checking_references, with_failing
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.from_file import FileWork, FromFile
 from halo_forge.runs.generation import Quotas
-from halo_forge.runs.identity import add_sandbox, load_time
+from halo_forge.runs.identity import add_sandbox
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import measure_hardware, open_judging, read_hardware_sessions
 from halo_forge.runs.model_request import ModelRequest
@@ -33,6 +33,7 @@ from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.store import RunStore, Scope
 from halo_forge.store.identity import earlier_times
 from halo_forge.store.lines import intact_lines
+from halo_forge.store.record import ModelRecord
 from halo_forge.store.steps import decode_step
 from halo_forge.types import JSONObject, SampleKeys
 from halo_forge.types.events import Listener, Note, NoteKind
@@ -118,7 +119,8 @@ def _complete(work: RunWork, session: Session) -> WorkDone:
         work.judging.record_cluster(session.store)
 
     if work.draws_more and done.failure is not None:  # the result lacks the later rounds, and would look complete
-        raise PhaseFailed(f"{session.store.files.result} is not complete: {done.failure}")
+        error = PhaseNeedsNewRun if isinstance(done.failure, NeedsNewRun) else PhaseFailed
+        raise error(f"{session.store.files.result} is not complete: {done.failure}")
     if work.judging.sandbox.was_busy:
         session.listener(Note(_BUSY_MACHINE))
     return done
@@ -137,8 +139,8 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
         metrics=parse_metrics(spec.metrics),
         prices=spec.prices,
         measured=read_hardware_sessions(store.files) if is_whole else (),
-        earlier_times=earlier_times(store.identity) if is_whole else (),
-        load_s=load_time(store.identity) if is_whole else None,
+        earlier_times=earlier_times(store.record) if is_whole else (),
+        load_s=store.record.model.load_time if is_whole else None,
     )
     result = add_tries(_with_options(result, spec), problems, store, spec.prices)
     return with_failing_references(result, work.judging, spec, session.listener)
@@ -156,22 +158,21 @@ def _hand_over(result: Result, spec: RunSpec, work: RunWork, session: Session, d
     return result
 
 
-def _run_section(spec: RunSpec, work: RunWork, store: RunStore, model: JSONObject) -> JSONObject:
-    prompts = {"prompts": spec.prompts} if isinstance(spec.prompts, str) else {}
-    keys = {"key": dict(spec.key)} if spec.key else {}
-    run = work.judging.settings(work.settings, spec.ks, store.identity["sandbox"])
-    return {**run, "model": model, **prompts, **keys}
+def _run_section(spec: RunSpec, work: RunWork, store: RunStore, model: ModelRecord) -> JSONObject:
+    run = work.judging.settings(work.settings, spec.ks, store.record.sandbox)
+    prompts = spec.prompts if isinstance(spec.prompts, str) else None
+    return replace(run, model=model, prompts=prompts, key=dict(spec.key)).to_json()
 
 
 def _with_options(result: Result, spec: RunSpec) -> Result:
     """A result with its command's options, if it has cut answers. A comparison then says how to finish them."""
     options = spec.command_line() if result.samples.cut else None
-    return result if options is None else result.model_copy(update={"run": result.run | {"options": options}})
+    return result if options is None else result.with_run(replace(result.run_record, options=tuple(options)))
 
 
 def _count_outside(scope: Scope, store: RunStore) -> int:
     """How many samples of the stored run are not requested now."""
-    waiting = [] if "samples_file" in store.identity else [store.waiting_keys]  # the file may no longer have them
+    waiting = [] if store.record.samples_file else [store.waiting_keys]  # the file may no longer have them
     episodes = {(line.problem_id, line.index) for line in intact_lines(store.files.steps, decode_step)}
     unfinished = SampleKeys(key for key in (*episodes, *store.cut) if not store.has_answer(key))
     return sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, unfinished, *waiting))

@@ -39,7 +39,7 @@ def checking_references(judging: Judging, listener: Listener) -> Iterator[None]:
         if failed := [verdict for verdict in verdicts if not verdict.passed]:
             what = f"{len(failed)} of {pluralise(len(chosen), 'checked reference')} did not pass"
             example = f"{quote(failed[0].problem_id)}: {failed[0].outcome}"
-            listener(Note(f"WARNING: {what} ({example}), so right answers may fail; {_ADVICE}", alarming=True))
+            listener(Note.warning(f"{what} ({example}), so right answers may fail; {_ADVICE}"))
 
     with ThreadPoolExecutor(1) as pool:
         wait([pool.submit(check)], timeout=_MAX_DELAY_S)

@@ -7,20 +7,20 @@ import os
 import threading
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import SampleFileError, StoreError, first_few, pluralise, quote
-from halo_forge.models.messages import as_object
 from halo_forge.problems.base import ProblemSet, inferred_languages
 from halo_forge.problems.keys import Keys
 from halo_forge.problems.samples import RawSample, SampleOptions, count_samples, raw_samples, read_samples
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids
 from halo_forge.runs.counts import Counts
-from halo_forge.runs.identity import stored_hashes, stored_settings
+from halo_forge.runs.earlier_versions import may_have_misread_samples
+from halo_forge.runs.identity import stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.runs.outputs import Outputs, result_file, to_human_eval
@@ -33,6 +33,7 @@ from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import started_run
+from halo_forge.store.record import ModelRecord, RunRecord, SamplesFileRecord
 from halo_forge.store.resume import peek
 from halo_forge.types import Caveat, JSONObject
 from halo_forge.types.events import Listener, Note
@@ -41,7 +42,7 @@ from halo_forge.types.plan import EnginePlan, RunPlan
 
 def _is_run_of(result: Path, samples_name: str) -> bool:
     with contextlib.suppress(StoreError):
-        return as_object(started_run(RunFiles.of(result)).get("samples_file")).get("name") == samples_name
+        return started_run(RunFiles.of(result)).samples_file.name == samples_name
     return False
 
 
@@ -66,10 +67,9 @@ class FromFile:
         if not _is_run_of(self.output, self._name):  # earlier releases left the name of "." out of the result's
             self.output = result_file(spec.output, chosen.run_name(stem(self._name)))
         self._files = RunFiles.of(self.output)
-        stored = {} if spec.fresh else started_run(self._files)
-        self._stored_file = as_object(stored.get("samples_file"))
-        # Up to format 2, files of samples were read in another way. The first format has no number.
-        self._has_old_format = bool(stored) and stored.get("format") in (None, 2)
+        stored = RunRecord() if spec.fresh else started_run(self._files)
+        self._stored_file = stored.samples_file
+        self._has_old_format = may_have_misread_samples(stored)
         self._options = SampleOptions(Keys.of(spec.key), spec.skip_unknown)
         self._stored_count = self._count_of_last_session()
         self._counted_samples = self._stored_count or CountedSamples.count(
@@ -86,7 +86,7 @@ class FromFile:
         if self._options != SampleOptions():
             return None
         match self._stored_file:
-            case {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}:
+            case SamplesFileRecord(sha256=str(sha256), samples=int(total), problems=self._problems.hash):
                 return CountedSamples.counted_before(self._path, sha256, total)
         return None
 
@@ -99,17 +99,16 @@ class FromFile:
         """The number of samples of each problem, also of other shards. This reads the whole file."""
         return count_samples(self._path, self._selection, self._options)
 
-    def settings(self) -> JSONObject:
-        """The part of the run's identity that identifies the samples file."""
-        described = {"name": self._name, "sha256": self._counted_samples.sha256, "samples": self.total}
-        return {"model": None, "samples_file": described}
+    def record(self) -> SamplesFileRecord:
+        return SamplesFileRecord(name=self._name, sha256=self._counted_samples.sha256, samples=self.total)
 
-    def resumption(self, settings: JSONObject, problems: ProblemSet) -> Resumption:
+    def resumption(self, settings: RunRecord, problems: ProblemSet) -> Resumption:
         """The request to start or resume the run. Samples may have been added to the file since, but not changed."""
-        identity = stored_settings(settings, problems)
         # The count of samples is only valid for these problems and without options, so their hash is stored with it.
         counted_for = self._problems.hash if self._options == SampleOptions() else None
-        identity["samples_file"] = {**settings["samples_file"], "problems": counted_for}
+        counted = replace(settings.samples_file, problems=counted_for)
+        identity = stored_settings(replace(settings, samples_file=counted), problems)
+
         # A session compares only the selected problems with the file, so other problems need a new comparison too.
         may_differ = self._stored_file and self._stored_count is None
         changed = (
@@ -117,7 +116,7 @@ class FromFile:
         )
         if changed is None:
             return Resumption(self.output, identity, self._spec, problems)
-        if self._has_old_format and self._stored_file.get("sha256") == self._counted_samples.sha256:  # it was misread
+        if self._has_old_format and self._stored_file.sha256 == self._counted_samples.sha256:  # it was misread
             return Resumption(self.output, identity, self._spec.model_copy(update={"fresh": True}), problems)
         problem_id, index = changed
         change = f"samples_file: sample {index} of '{problem_id}' has changed"
@@ -160,7 +159,7 @@ class FromFile:
             if self._counted_samples.has_grown():
                 self._listener(Note(f"note: {self._path} grew meanwhile; the added samples were not judged"))
         except SampleFileError:  # drop the problems' hash, so that the next session compares the samples
-            store.update_identity({**store.identity, "samples_file": self.settings()["samples_file"]})
+            store.update_record(replace(store.record, samples_file=self.record()))
             raise
 
     def _raw_samples(self) -> Iterator[RawSample]:
@@ -168,16 +167,16 @@ class FromFile:
         samples = raw_samples(self._path, self._selection, self._options)
         return islice((raw for raw in samples if self.scope.has(raw.sample.key)), self.total)
 
-    def description(self) -> JSONObject:
+    def description(self) -> ModelRecord:
         """The model's description for the result: its name, and the model name in SWE-bench predictions, if any."""
-        described = {"name": self._name, **self.origin.model}
+        described = self.origin.run.model or ModelRecord(name=self._name)
         if predicted_by := next(iter(self.model_names.values()), None):
-            described[MODEL_KEY] = predicted_by
+            return replace(described, model_name_or_path=predicted_by)
         return described
 
     def notes_on_prompts(self) -> tuple[Note, ...]:
         """Say if the samples are those of a run that had other prompts."""
-        reworded = reworded_problems(self._problems.problems, stored_hashes(self.origin.identity))
+        reworded = reworded_problems(self._problems.problems, self.origin.problems)
         if not reworded:
             return ()
         problems = f"{pluralise(len(reworded), 'problem')}, such as {quote(reworded[0])}"
@@ -208,10 +207,10 @@ class FileWork(RunWork):
 
     @classmethod
     def of(cls, file: FromFile, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> FileWork:
-        settings = {**file.settings(), **judging.identity(), **chosen.shard_settings}
+        settings = judging.added_to(RunRecord(samples_file=file.record()))
         return cls(
             judging=judging,
-            settings=settings | file.origin.settings,
+            settings=file.origin.added_to(replace(settings, shard=chosen.shard_settings)),
             outputs=Outputs.declared(spec, file.output, judging.problems.problems),
             resumption=file.resumption(settings, judging.problems),
             scope=file.scope,
@@ -221,7 +220,7 @@ class FileWork(RunWork):
             file=file,
         )
 
-    def description(self, store: RunStore) -> JSONObject:
+    def description(self, store: RunStore) -> ModelRecord:
         return self.file.description()
 
     def complete(self, session: Session) -> WorkDone:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, replace
 from functools import partial
 from itertools import islice
 
@@ -27,7 +27,6 @@ from halo_forge.models.registry import with_fallback
 from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
 from halo_forge.problems import ProblemSet
 from halo_forge.report.plan_text import format_episodes
-from halo_forge.results.answer_faults import has_completion_prompts
 from halo_forge.results.hardware.devices import is_remote
 from halo_forge.runs import identity, opening_notes
 from halo_forge.runs.counts import Counts
@@ -38,6 +37,7 @@ from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.opened_model import OpenedModel
 from halo_forge.runs.pipeline import missing_requests
+from halo_forge.runs.reuse import ModelChanges
 from halo_forge.runs.spec import PhaseSpec
 from halo_forge.runs.token_limit import generate_or_finish
 from halo_forge.runs.tries import LaterTries
@@ -46,6 +46,7 @@ from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer
 from halo_forge.store import RunStore, Scope
 from halo_forge.store.identity import different_run
+from halo_forge.store.record import ModelRecord
 from halo_forge.store.resume import Quota
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Problem, PromptStyle, Sample
@@ -54,22 +55,6 @@ from halo_forge.types.plan import DryRun, EpisodePlan, RunPlan
 
 Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
-
-
-@dataclass(frozen=True, slots=True)
-class ModelChanges:
-    """How a model or its prompt style differs from that of the stored samples.
-
-    Attributes:
-        note: says that a server's weights could not be verified.
-    """
-
-    differences: tuple[str, ...] = ()
-    note: Note | None = None
-
-    @property
-    def warning(self) -> str | None:
-        return self.note.text.removeprefix("WARNING: ") if self.note is not None and self.note.alarming else None
 
 
 class Generation:
@@ -158,13 +143,15 @@ class Generation:
         if counts.total and not counts.to_generate and run.completion_tokens == 0 and not may_draw_more:
             listener(opening_notes.nothing_generated_note(self._store, counts.total))
         self.model.announce(listener)
-        if self._changes.note is not None:
-            listener(self._changes.note)
+        if self._changes.warning is not None:
+            listener(Note.warning(self._changes.warning))
+        if self._changes.unchecked is not None:
+            listener(Note(f"note: {self._changes.unchecked}"))
 
         if run.completion_tokens != 0:
             listener(Planned(DryRun((run,), (planner.workload(problems).precision(problems.name),))))
             for warning in run.warnings:
-                listener(Note(f"WARNING: {warning}", alarming=True))
+                listener(Note.warning(warning))
         if counts.to_generate and counts.already_generated:
             listener(Note(f"resuming: {counts.already_generated} of {counts.total} samples are there"))
         return run
@@ -188,7 +175,7 @@ class Generation:
         device = asdict(placement)
         if placement.weights_gb is None:  # so that it equals the entry that an earlier release stored for this device
             del device["weights_gb"]
-        identity.add_to_model(self._store, {identity.DEVICES: [device], identity.LOAD_TIME: load_s})
+        identity.add_to_model(self._store, ModelRecord(devices=(device,), load_time=load_s))
         if placement != Placement():
             self._listener(opening_notes.placement_note(placement))
 
@@ -200,7 +187,7 @@ class Generation:
 
         self.model = failed.with_engine(with_fallback(failed.engine_request, unfit))
         self._listener(opening_notes.engine_note(self.model.engine, f"{failed.engine.info.engine} did not start"))
-        store.update_identity({**store.identity, "model": self.model.identity()})
+        identity.set_model(store, self.model.identity())
 
     @contextlib.contextmanager
     def _open_solver(self, counts: Counts, shown: EpisodePlan | None = None) -> Iterator[Sampler]:
@@ -225,7 +212,7 @@ class Generation:
             with self._request.solver.open(engine, session) as sampler:
                 yield sampler
         finally:
-            identity.add_to_model(self._store, {identity.OMITTED: omitted_settings(engine)})
+            identity.add_to_model(self._store, ModelRecord(omitted_settings=tuple(omitted_settings(engine))))
 
     def _watched(self, sampler: Sampler, scope: Scope, counts: Counts) -> Callable[[], Iterator[Sample]]:
         """A function that generates the missing samples, and tells the user what the first ones show."""
@@ -249,7 +236,7 @@ class Generation:
         return partial(forecast.announced, generate, self._listener)
 
     def _is_chat(self) -> bool:
-        return not has_completion_prompts({"model": self.model.identity(), **self._request.settings()})
+        return not replace(self._request.settings(), model=self.model.identity()).has_completion_prompts
 
     def _missing(self, scope: Scope) -> Iterator[GenerationRequest]:
         for problem in self._judging.problems.problems:
@@ -271,7 +258,7 @@ class Generation:
         model_has_priority = runs_on_this_cpu(engine) and request.solver.agent is None
         samples = self._judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
 
-        was_completion = store.identity["model"].get("prompt_style") == PromptStyle.COMPLETION
+        was_completion = store.record.model.prompt_style == PromptStyle.COMPLETION
         may_refuse_chat = isinstance(engine, ServesWeights) and not was_completion
         return _of_one_style(engine, store, samples) if may_refuse_chat else samples
 
@@ -280,22 +267,22 @@ class Generation:
         identity.add_engine_version(store, engine.info.engine_version, self._listener)
         # A continued answer is computed in another order, so the same seed need not give it again.
         continues = bool(store.cut) and isinstance(engine, ContinuesAnswers)
-        facts = {
-            identity.DETERMINISTIC: engine.info.deterministic and not continues,
-            identity.WEIGHTS_WARNING: self._changes.warning,  # it stays if the server gets its old weights back
-            identity.REMOTE: is_remote(engine.info.source),
-        }
-        identity.add_to_model(store, facts)
+        findings = ModelRecord(
+            deterministic=engine.info.deterministic and not continues,
+            weights_warning=self._changes.warning,  # it stays if the server gets its old weights back
+            remote=is_remote(engine.info.source),
+        )
+        identity.add_to_model(store, findings)
 
 
 def _of_one_style(engine: Engine | Sampler, store: RunStore, samples: Iterator[Sample]) -> Iterator[Sample]:
     """Yield a server's samples, unless their prompts differ from the stored ones, which only a reply may show."""
     for sample in samples:
         if sample.error is None and (choice := prompt_choice(engine)) is not None:
-            model, lacks_template = store.identity["model"], choice.style is PromptStyle.COMPLETION
-            if identity.LACKS_TEMPLATE not in model:
-                model = model | {identity.LACKS_TEMPLATE: lacks_template}
-                store.update_identity({**store.identity, "model": model})
-            elif model[identity.LACKS_TEMPLATE] != lacks_template:
+            model = store.record.model
+            lacks_template = choice.style is PromptStyle.COMPLETION
+            if model.lacks_template is None:
+                identity.set_model(store, replace(model, lacks_template=lacks_template))
+            elif model.lacks_template != lacks_template:
                 raise different_run(store.files, [f"the server takes {choice.style} prompts now"])
         yield sample

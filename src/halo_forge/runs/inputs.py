@@ -30,7 +30,8 @@ from halo_forge.runs.fields import Shard
 from halo_forge.runs.judging import in_language_of
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec, TrainingRunSpec
-from halo_forge.types import JSONObject, SamplingOverrides
+from halo_forge.store.record import ShardRecord
+from halo_forge.types import SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
 
 MIN_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
@@ -51,7 +52,7 @@ class ChosenProblems:
     problems: ProblemSet
     selection: ProblemSet
     shard: Shard | None
-    shard_settings: JSONObject
+    shard_settings: ShardRecord
 
     def run_name(self, subject: str) -> str:
         """The default name of the result's file."""
@@ -91,14 +92,14 @@ def choose_problems(spec: RunSpec, *, is_preview: bool = False) -> ChosenProblem
     problems = mark_unavailable(in_language_of(spec.verifier, problems))
     if isinstance(spec, TrainingRunSpec):
         problems = problems.in_training()
-    chosen = ChosenProblems(problems, problems, shard=None, shard_settings={})
+    chosen = ChosenProblems(problems, problems, shard=None, shard_settings=ShardRecord())
     if spec.shard is not None:
         shard = Shard.parse(spec.shard)
         source = spec.prompts if isinstance(spec.prompts, str) else problems.name
-        settings = {"number": shard.number, "count": shard.parts, "prompts": source, "hash": problems.hash}
-        if spec.shuffle is not None:
-            settings["shuffle"] = spec.shuffle
-        chosen = ChosenProblems(problems.shard(*shard), problems, shard, {"shard": settings})
+        settings = ShardRecord(
+            number=shard.number, count=shard.parts, prompts=source, hash=problems.hash, shuffle=spec.shuffle
+        )
+        chosen = ChosenProblems(problems.shard(*shard), problems, shard, settings)
     if spec.harness is not None:
         reject_infilling_problems(chosen.problems.problems, "--protocol")
         spec.harness.check(chosen.problems.problems)

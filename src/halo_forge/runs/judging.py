@@ -23,13 +23,13 @@ from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, decode_session, encode_session
 from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
-from halo_forge.runs.identity import tiers_of, with_tiers
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings, PhaseSpec, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunFiles, RunStore
 from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.ownership import read_document
+from halo_forge.store.record import ClusterRecord, RunRecord, SandboxRecord
 from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import Tasks
@@ -54,7 +54,6 @@ if TYPE_CHECKING:
 
 _ABOUT_TESTS = "changed_cell"  # the kind of caveat that only concerns inputs and expected outputs
 _MAX_SCALED_S = 120.0  # EvalPlus gives an answer 60 s at most, and here the reference may run beside it
-_ON_CLUSTER = "on_cluster"  # in a run's stored ``sandbox``, which --rejudge resets: whether other machines have judged
 
 
 def _with_time_limit(problem: Problem, cpu_s: float) -> Problem:
@@ -133,11 +132,10 @@ class Judging:
         return verifier if self.protocol is None else ProtocolVerifier(verifier, self.protocol, self.config.limits)
 
     def identity(self) -> JSONObject:
-        """The part of a run's identity that decides verdicts."""
+        """The settings that decide verdicts, apart from the problems, as a run stores them."""
         python = self.context.python
         protocol = {} if self.protocol is None else {"protocol": self.protocol.identity()}
         return {
-            "problems": {"name": self.problems.name, **self.problems.summary()},
             **self.config.record(),
             "verifier": self.verifier.name,
             "tools": self.tools,
@@ -146,37 +144,50 @@ class Judging:
             **protocol,
         }
 
+    def added_to(self, settings: RunRecord) -> RunRecord:
+        """`settings` with the problems and the `identity` of this judge."""
+        problems = {"name": self.problems.name, **self.problems.summary()}
+        return RunRecord.of({"model": None, **settings.to_json(), "problems": problems, **self.identity()})
+
     def record_cluster(self, store: RunStore) -> None:
         """Store that other machines have judged samples of the run, and in which sandboxes, if they have."""
         if self.cluster is not None and self.cluster.description()["machines"]:
-            sandbox = with_tiers(store.identity["sandbox"], self.cluster.tiers) | {_ON_CLUSTER: True}
-            store.update_identity({**store.identity, "sandbox": sandbox})
+            sandbox = replace(store.record.sandbox.with_tiers(self.cluster.tiers), on_cluster=True)
+            store.update_record(replace(store.record, sandbox=sandbox))
 
-    def settings(self, identity: JSONObject, ks: tuple[int, ...], stored_sandbox: JSONObject) -> JSONObject:
-        """The ``run`` section of the result file: the identity, and further details for readers."""
-        sandbox = {key: value for key, value in stored_sandbox.items() if key != _ON_CLUSTER}
-        if self.sandbox.tier.value in (tiers := tiers_of(sandbox)):  # otherwise this sandbox has judged nothing
-            sandbox = with_tiers({"tier": self.sandbox.tier.value, "description": self.sandbox.description}, tiers)
-        run: JSONObject = {**identity, "k": list(ks), "sandbox": sandbox, "workers": self.workers}
-        if self.problems.revision is not None:
-            run["problems"] = {**run["problems"], "source": self.problems.source, "revision": self.problems.revision}
+    def settings(self, run: RunRecord, ks: tuple[int, ...], stored_sandbox: SandboxRecord) -> RunRecord:
+        """The ``run`` section of the result file: the settings of `run`, and further details for readers."""
+        sandbox = replace(stored_sandbox, on_cluster=False)
+        if (tier := self.sandbox.tier.value) in sandbox.tiers:  # otherwise this sandbox has judged nothing
+            sandbox = SandboxRecord(tier=tier, description=self.sandbox.description).with_tiers(sandbox.tiers)
+
+        if (revision := self.problems.revision) is not None:
+            run = replace(run, problems=replace(run.problems, source=self.problems.source, revision=revision))
         if self.protocol is not None:
             options = {name: value for name, value in self.config.changed().items() if name not in ALWAYS_RECORDED}
-            run["protocol"] = {**self.protocol.identity(), "changed": self.protocol.changes(identity) | options}
-        if stored_sandbox.get(_ON_CLUSTER):
-            run["cluster"] = {"machines": {}} if self.cluster is None else self.cluster.description()
-            if self.nodes is not None and (commands := self.nodes.commands()):
-                run["cluster"]["commands"] = commands
+            run = replace(run, protocol=replace(run.protocol, changed=self.protocol.changes(run) | options))
+        if stored_sandbox.on_cluster:
+            cluster = ClusterRecord.of({"machines": {}} if self.cluster is None else self.cluster.description())
+            run = replace(run, cluster=replace(cluster, commands={} if self.nodes is None else self.nodes.commands()))
 
-        return {**run, "halo_forge": __version__, "python": platform.python_version(), "platform": platform.platform()}
+        return replace(
+            run,
+            k=ks,
+            sandbox=sandbox,
+            workers=self.workers,
+            halo_forge=__version__,
+            python=platform.python_version(),
+            platform=platform.platform(),
+        )
 
 
-def with_cluster_of_result(files: RunFiles, identity: JSONObject) -> JSONObject:
-    """Complete the `identity` of a merge or of an earlier version's run, where only the result may name a cluster."""
-    with contextlib.suppress(OSError, ValueError, LookupError, TypeError):
-        if not files.pending.exists() and "cluster" in read_document(files.result)["run"]:  # else it may be outdated
-            return {**identity, "sandbox": identity["sandbox"] | {_ON_CLUSTER: True}}
-    return identity
+def with_cluster_of_result(files: RunFiles, stored: RunRecord) -> RunRecord:
+    """Complete the record of a merge or of an earlier version's run, where only the result may name a cluster."""
+    is_current = not files.pending.exists()
+    with contextlib.suppress(OSError, ValueError):
+        if is_current and RunRecord.of_result(read_document(files.result)).cluster:
+            return replace(stored, sandbox=replace(stored.sandbox, on_cluster=True))
+    return stored
 
 
 @contextlib.contextmanager

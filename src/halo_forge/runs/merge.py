@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
-from itertools import groupby, pairwise, product
+from functools import reduce
+from itertools import groupby, pairwise
 from operator import itemgetter
 
 from halo_forge._util.files import stem
@@ -30,17 +31,7 @@ from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.failing_references import REFERENCE_FAILS
 from halo_forge.runs.identity import (
-    ASKED,
-    FINGERPRINT,
-    JUDGED,
-    WEIGHTS_WARNING,
-    Hashes,
-    combined_model,
-    load_time,
     problem_hashes,
-    stored_hashes,
-    tiers_of,
-    with_tiers,
 )
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
 from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
@@ -49,9 +40,15 @@ from halo_forge.runs.publish import deliver, write_page
 from halo_forge.runs.reuse import is_judged_alike, run_differences
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
-from halo_forge.store.identity import EARLIER_TIMES, differences, join_differences, read_identity, started_run
+from halo_forge.store.identity import (
+    differences,
+    join_differences,
+    started_run,
+    stored_record,
+)
 from halo_forge.store.lines import decode_as, decode_line, intact_lines, read_lines, read_samples_file
 from halo_forge.store.ownership import declare
+from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord, ShardRecord
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Caveat, JSONObject
 from halo_forge.types.events import Listener, Note
@@ -67,7 +64,7 @@ class _ShardResult:
     result: Result
     path: str  # its file, quoted for messages
     files: RunFiles
-    identity: JSONObject  # of its run, which may have more samples than the result
+    identity: RunRecord  # of its run, which may have more samples than the result
     scope: Scope  # the samples that the result covers
     number: int
     count: int  # the total number of shards
@@ -78,8 +75,8 @@ class _ShardResult:
         if result.path.endswith(".samples.jsonl") and (run := files_of_run(result.path)) is not None:
             own_result = quote_path(str(run.result))
             raise ResultFileError(f"{path} has only the samples of a run; name its result, {own_result}")
-        match result.setting("shard"):
-            case {"number": int(number), "count": int(count), "hash": str(), "prompts": str()}:
+        match result.run_record.shard:
+            case ShardRecord(number=int(number), count=int(count), hash=str(), prompts=str()):
                 pass
             case _:
                 raise ResultFileError(
@@ -87,11 +84,11 @@ class _ShardResult:
                 )
         files = files_of_result(result)
         try:
-            identity = read_identity(files)
+            identity = stored_record(files)
         except StoreError:
             raise ResultFileError(f"{path} has a damaged {files.run.name}; copy that file again") from None
         needed = (files.run, files.samples, files.problems)
-        if identity is None or not all(file.exists() for file in needed):
+        if not identity or not all(file.exists() for file in needed):
             missing_file = next((file for file in needed if not file.exists()), files.run)
             raise ResultFileError(f"{path} lacks {missing_file.name}; copy all files of the run")
         if missing := result.total_missing:
@@ -103,15 +100,15 @@ class _ShardResult:
             raise ResultFileError(f"{path} has a damaged line in {files.problems.name}; copy that file again") from None
 
         # The run may have been started again since the result was written, with other problems or a longer file.
-        hashes = stored_hashes(identity)["hashes"]
+        hashes = identity.problems.hashes
         counted_hashes = {problem.hash for problem in (result.problems or {}).values()}
         has_same_problems = ids <= hashes.keys() and counted_hashes <= set(hashes.values())
-        has_all_problems = len(ids) == result.setting("problems", "count")
-        has_same_samples = identity.get("samples_file", {}).get("samples") == result.setting("samples_file", "samples")
+        has_all_problems = len(ids) == result.run_record.problems.count
+        has_same_samples = identity.samples_file.samples == result.run_record.samples_file.samples
         if not (has_same_problems and has_all_problems and has_same_samples):
             raise ResultFileError(f"{path} has other problems or samples than its companion files; {_COPY_ADVICE}")
 
-        return cls(result, path, files, identity, Scope(ids, result.setting("samples")), number, count)
+        return cls(result, path, files, identity, Scope(ids, result.run_record.samples), number, count)
 
     def __post_init__(self) -> None:
         """Refuse files that lack verdicts of the result, as after an incomplete copy or a stopped --rejudge."""
@@ -147,18 +144,19 @@ def merge(
     _check_complete(shards)
     shards.sort(key=lambda shard: not shard.result.total)  # the first one describes the model, so it needs samples
     identity = _merged_identity(shards)
-    source = os.path.expanduser(shards[0].result.setting("shard", "prompts")) if prompts is None else prompts
+    source = os.path.expanduser(str(shards[0].result.run_record.shard.prompts)) if prompts is None else prompts
     problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards, identity)
     _note_shorter_prompts(shards, problems, listener)
-    identity["problems"] = {"name": identity["problems"]["name"], **problem_hashes(problems), **_digests(shards)}
-    if "samples_file" in identity:
-        identity["samples_file"]["problems"] = problems.hash
+    hashes = replace(_with_digests(problem_hashes(problems), shards), name=identity.problems.name)
+    identity = replace(identity, problems=hashes)
+    if identity.samples_file:
+        identity = replace(identity, samples_file=replace(identity.samples_file, problems=problems.hash))
     run = _run_settings(shards, problems, listener)
     if prompts is not None:
-        run["prompts"] = prompts
+        run = replace(run, prompts=prompts)
 
     subject = shards[0].result.model or "run"
-    name = safe_name(stem(subject) if "samples_file" in identity else subject, problems.name)
+    name = safe_name(stem(subject) if identity.samples_file else subject, problems.name)
     merged = result_file(output, f"{name}-merged")
     files = RunFiles.of(merged)
     page = page_output(html, result_name(merged), creates=merged.parent)
@@ -169,34 +167,34 @@ def merge(
     if stored and (changes := run_differences(stored, identity)):
         what = f"{files.run} belongs to a run with other settings ({join_differences(changes)})"
         raise StoreError(f"{what}; choose another --output")
-    if stored and stored_hashes(stored)["hashes"] != identity["problems"]["hashes"]:
+    if stored and stored.problems.hashes != identity.problems.hashes:
         listener(Note(f"note: {files.run} belongs to a run of other problems, which is kept as a backup"))
 
     cost = shards[0].result.cost
     prices = None if cost is None else cost.prices
     # The times of only some shards would be too short. The samples of continued episodes lack their earlier times.
     sampled = [shard for shard in shards if shard.result.total]
-    is_timed = all(s.result.timing.verification_time is not None and EARLIER_TIMES not in s.identity for s in sampled)
-    with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may hold outdated verdicts
+    is_timed = all(s.result.timing.verification_time is not None and not s.identity.earlier_times for s in sampled)
+    with RunStore.open(merged, identity.to_json(), fresh=True) as store:  # an earlier merge may hold outdated verdicts
         for shard in shards:
             shard.add_to(store, timed=is_timed)
         judged = store.read_judged()
-        if "samples" in run:  # only a run that samples from a model has this setting
+        if run.samples is not None:  # only a run that samples from a model has this setting
             problems = _with_faults_of_shards(problems, shards, store)
-            judged = with_unjudgeable(judged, problems.problems, run["samples"])
+            judged = with_unjudgeable(judged, problems.problems, run.samples)
         result = summarize(
             problems,
             judged,
-            run["k"],
-            run,
+            run.k or (),
+            run.to_json(),
             sum(shard.result.samples.total + shard.result.unscored for shard in shards),
             metrics=[Metric.parse(name) for name in shards[0].result.metrics],
             prices=prices,
             measured=read_hardware_sessions(files),
-            load_s=load_time(identity) if is_timed else None,
+            load_s=identity.model.load_time if is_timed else None,
         )
         result = add_tries(result, problems, store, prices)
-        model_names = _model_names(shards) if "samples_file" in run else None
+        model_names = _model_names(shards) if run.samples_file else None
         result = deliver(result, problems, store, listener, advice=_RESUME_ADVICE, model_names=model_names)
     if result.total_missing:  # resuming a shard removes its unscored samples, to judge them again
         listener(Note(f"a shard's files lack unscored samples of its result; {_RESUME_ADVICE}"))
@@ -213,7 +211,7 @@ def _load(paths: Sequence[str], listener: Listener) -> list[Result]:
         listener(Note(f"note: {line}"))
     results = []
     for result in loaded.results:
-        if result.setting("shard") is None and os.path.realpath(result.path) not in named:
+        if not result.run_record.shard and os.path.realpath(result.path) not in named:
             listener(Note(f"note: {quote_path(result.path)} is not a shard of a run; skipped"))
         else:
             results.append(result)
@@ -235,18 +233,18 @@ def _check_complete(shards: Sequence[_ShardResult]) -> None:
         raise ResultFileError(f"of {count} parts, these are missing: {listed}; name the results of all")
 
 
-def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
+def _merged_identity(shards: Sequence[_ShardResult]) -> RunRecord:
     """The identity of a single run, apart from its problems. Raises `ResultFileError` if the shards differ."""
     first = shards[0]
     merged = _combined([first.identity])
     for shard in shards[1:]:
-        if shard.result.setting("shard", "hash") != first.result.setting("shard", "hash"):
+        if shard.result.run_record.shard.hash != first.result.run_record.shard.hash:
             both = f"{shard.path} and {first.path}"
             raise ResultFileError(f"{both} are parts of different problems, or of different choices of them")
 
         changes = differences(_summary_settings(first), _summary_settings(shard))
         changes += run_differences(merged, shard.identity) or _stated_differences(first.result, shard.result)
-        known, fingerprint = ((run["model"] or {}).get(FINGERPRINT, {}) for run in (merged, shard.identity))
+        known, fingerprint = (run.model.fingerprint or {} for run in (merged, shard.identity))
         weights = compare_fingerprints(known, fingerprint)
         if weights.match is Match.OTHER:
             changes.append(f"its server had other weights: {weights.observed}")
@@ -254,17 +252,17 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> JSONObject:
             raise ResultFileError(f"{shard.path} does not belong to {first.path}: {join_differences(changes)}")
         merged = _combined([merged, shard.identity])
         if fingerprint and not known:  # so that the later shards are compared with it
-            merged["model"][FINGERPRINT] = fingerprint
+            merged = replace(merged, model=replace(merged.model, fingerprint=fingerprint))
         if weights.match is Match.UNSURE:
-            merged["model"][WEIGHTS_WARNING] = (
-                f"the server of part {shard.number} may have had another model: {weights.observed}"
-            )
+            warning = f"the server of part {shard.number} may have had another model: {weights.observed}"
+            merged = replace(merged, model=replace(merged.model, weights_warning=warning))
     return merged
 
 
 def _stated_differences(*results: Result) -> list[str]:
     """How the settings in two results differ. A result may be newer than its companion files."""
-    changes = run_differences(*({**result.run, "model": None} for result in results))  # its name may differ
+    runs = (replace(result.run_record, model=ModelRecord()) for result in results)  # its name may differ
+    changes = run_differences(*runs)
     return [change for change in changes if with_home(change) == change]  # each machine hides its own paths
 
 
@@ -272,11 +270,11 @@ def _summary_settings(shard: _ShardResult) -> JSONObject:
     """The settings that affect the numbers of a result, apart from its samples and verdicts."""
     cost = shard.result.cost
     return {
-        "samples": shard.result.setting("samples"),
-        "samples_file": shard.result.setting("samples_file", "sha256"),
+        "samples": shard.result.run_record.samples,
+        "samples_file": shard.result.run_record.samples_file.sha256,
         "tries": shard.result.max_tries,
         "feedback": shard.result.feedback,
-        "k": shard.result.setting("k"),
+        "k": shard.result.run_record.k,
         "metrics": list(shard.result.metrics),
         "prices": None if cost is None else list(astuple(cost.prices)),
     }
@@ -285,31 +283,32 @@ def _summary_settings(shard: _ShardResult) -> JSONObject:
 def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener: Listener) -> ProblemSet:
     """The problems of all shards, in the order of the whole set, without those too long for their shard's context."""
     advice = "name the set that was judged with --prompts"
-    judged = {name: shard.identity["problems"]["hashes"][name] for shard in shards for name in shard.scope.problems}
+    judged = {name: shard.identity.problems.hashes[name] for shard in shards for name in shard.scope.problems}
     first = shards[0].result
-    keys = Keys.of(first.setting("key"), shares_id=True)
+    keys = Keys.of(first.run_record.key, shares_id=True)
     try:
-        problems = load_problems(source, shuffle=first.setting("shard", "shuffle"), only=list(judged), key=keys)
+        problems = load_problems(source, shuffle=first.run_record.shard.shuffle, only=list(judged), key=keys)
     except ProblemFileError as error:
         raise ResultFileError(f"the problems of these results cannot be read ({error}); {advice}") from error
 
-    verifier = shards[0].identity["verifier"]
+    verifier = str(shards[0].identity.verifier)
     problems = adapt_to_verifier(in_language_of(verifier, problems), verifier, listener)
-    stored = {"hashes": judged, **_digests(shards)}
+    stored = _with_digests(ProblemsRecord(hashes=judged), shards)
     if not all(problem.id in judged and is_judged_alike(problem, stored) for problem in problems.problems):
         what = f"the problems of {quote_path(source)} have changed, or this version reads them differently"
         raise ResultFileError(f"{what}; {advice}, or run the command of each shard again")
     return problems
 
 
-def _digests(shards: Sequence[_ShardResult]) -> Hashes:
-    """The digests that the shards have stored for their problems."""
-    digests: Hashes = {}
-    for shard, kind in product(shards, (ASKED, JUDGED)):
-        for name, digest in shard.identity["problems"].get(kind, {}).items():
-            if name in shard.scope.problems:
-                digests.setdefault(kind, {})[name] = digest
-    return digests
+def _with_digests(problems: ProblemsRecord, shards: Sequence[_ShardResult]) -> ProblemsRecord:
+    """`problems` with the digests that the shards have stored for them."""
+    asked: dict[str, str] = {}
+    judged: dict[str, str] = {}
+    for shard in shards:
+        stored = shard.identity.problems
+        asked |= {name: digest for name, digest in stored.asked.items() if name in shard.scope.problems}
+        judged |= {name: digest for name, digest in stored.judged.items() if name in shard.scope.problems}
+    return replace(problems, asked=asked, judged=judged)
 
 
 def _note_shorter_prompts(shards: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> None:
@@ -317,12 +316,12 @@ def _note_shorter_prompts(shards: Sequence[_ShardResult], problems: ProblemSet, 
     lengths = {problem.id: problem.prompt_tokens or 0 for problem in problems.problems}
     longest = {shard.path: max((lengths[name] for name in shard.scope.problems), default=0) for shard in shards}
     path, tokens = min(longest, key=longest.__getitem__), max(longest.values())
-    if longest[path] < tokens and problems.hash != shards[0].result.setting("shard", "hash"):  # so some were omitted
+    if longest[path] < tokens and problems.hash != shards[0].result.run_record.shard.hash:  # so some were omitted
         advice = "if its context was shorter, run it again with that of the others"
         listener(Note(f"note: other parts have prompts of {tokens:,} tokens, but {path} has none; {advice}"))
 
 
-def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult], identity: JSONObject) -> ProblemSet:
+def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult], identity: RunRecord) -> ProblemSet:
     """Carry over the shards' caveats about the model and the references, which a merge does not run."""
     caveats = [caveat for shard in shards for caveat in shard.result.caveats]
     kept = {
@@ -330,7 +329,7 @@ def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult], id
         for caveat in caveats
         if caveat.kind in ("adapter_unused", "weights_changed", REFERENCE_FAILS)
     }
-    if warning := (identity["model"] or {}).get(WEIGHTS_WARNING):
+    if warning := identity.model.weights_warning:
         kept[warning] = Caveat("weights_changed", warning)
     if learned := [caveat for caveat in caveats if caveat.kind == "learned"]:
         count = sum(caveat.problems or 0 for caveat in learned)
@@ -354,36 +353,42 @@ def _model_names(shards: Sequence[_ShardResult]) -> dict[str, str]:
     """For each SWE-bench instance, the model that its scored prediction names. A file may mix models."""
     names: dict[str, str] = {}
     for shard in shards:
-        if first_name := shard.result.setting("model", MODEL_KEY):  # in case its predictions were not copied
+        if first_name := shard.result.run_record.model.model_name_or_path:  # in case its predictions were not copied
             names |= dict.fromkeys(shard.scope.problems, first_name)
         lines = intact_lines(official_folder(shard.files.result) / PREDICTIONS, decode_line)
         names |= {line["instance_id"]: line[MODEL_KEY] for line in lines if line.keys() >= {"instance_id", MODEL_KEY}}
     return names
 
 
-def _combined(settings: Sequence[JSONObject]) -> JSONObject:
-    """The first of several identities, or ``run`` sections of results, with what the others add to it."""
-    combined = {name: value for name, value in settings[0].items() if name not in ("shard", EARLIER_TIMES)}
-    combined["tools"] = {name: version for run in settings for name, version in run["tools"].items()}
-    combined["sandbox"] = with_tiers(combined["sandbox"], [t for run in settings for t in tiers_of(run["sandbox"])])
-    if "samples_file" in combined:
-        samples = sum(run["samples_file"]["samples"] for run in settings)
-        combined["samples_file"] = {**combined["samples_file"], "samples": samples}
-    else:
-        combined["model"] = combined_model(*(run["model"] for run in settings))
-    return combined
+def _combined(runs: Sequence[RunRecord]) -> RunRecord:
+    """The first of several records, with what the others add to it."""
+    first = runs[0]
+    combined = replace(
+        first,
+        shard=ShardRecord(),
+        earlier_times=(),
+        tools={name: version for run in runs for name, version in run.tools.items()},
+        sandbox=first.sandbox.with_tiers(tier for run in runs for tier in run.sandbox.tiers),
+    )
+    if first.samples_file:
+        samples = sum(run.samples_file.samples or 0 for run in runs)
+        return replace(combined, samples_file=replace(first.samples_file, samples=samples))
+    return replace(combined, model=reduce(ModelRecord.with_findings, (run.model for run in runs)))
 
 
-def _run_settings(shards: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> JSONObject:
+def _run_settings(shards: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> RunRecord:
     """The ``run`` section of the merged result."""
-    run = _combined([shard.result.run for shard in shards])
-    run["problems"] = {**run["problems"], **problems.summary()}
-    if any(shard.result.setting("model", "engine_version") != run["model"].get("engine_version") for shard in shards):
+    parts = [shard.result.run_record for shard in shards]
+    run = _combined(parts)
+    if any(part.model.engine_version != run.model.engine_version for part in parts):
         listener(Note("note: the engine's version differs between the parts; the result names that of the first"))
 
-    if clusters := [cluster for shard in shards if (cluster := shard.result.setting("cluster")) is not None]:
-        run["cluster"] = dict(clusters[0])
-        for key in ("machines", "commands"):  # both count by machine
-            if totals := sum((Counter(cluster.get(key, {})) for cluster in clusters), Counter[str]()):
-                run["cluster"][key] = dict(sorted(totals.items()))
-    return run
+    if clusters := [part.cluster for part in parts if part.cluster]:
+        machines = _summed(cluster.machines for cluster in clusters)
+        commands = _summed(cluster.commands for cluster in clusters)
+        run = replace(run, cluster=replace(clusters[0], machines=machines, commands=commands))
+    return replace(run, problems=ProblemsRecord.of({**run.problems.to_json(), **problems.summary()}))
+
+
+def _summed(counts: Iterable[dict[str, int]]) -> dict[str, int]:
+    return dict(sorted(sum(map(Counter, counts), Counter[str]()).items()))

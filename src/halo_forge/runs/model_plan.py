@@ -18,9 +18,10 @@ from halo_forge.runs.token_limit import HigherLimit
 from halo_forge.store import RunStore
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import started_run
+from halo_forge.store.record import RunRecord
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import StoredProgress, peek
-from halo_forge.types import JSONObject, Sample, SampleKeys
+from halo_forge.types import Sample, SampleKeys
 from halo_forge.types.plan import EnginePlan, EpisodePlan, RunPlan
 
 
@@ -75,7 +76,7 @@ class Planner:
             return StoredProgress(waiting=SampleKeys(keys))
         return StoredProgress(waiting=SampleKeys(kept.judged | kept.waiting)) if spec.rejudge else kept
 
-    def _reopened(self, stored: JSONObject, problems: ProblemSet) -> Iterator[Sample]:
+    def _reopened(self, stored: RunRecord, problems: ProblemSet) -> Iterator[Sample]:
         """The stored samples that go back to the model, because they are retried, or a limit has risen."""
         spec, files = self.request.spec, self.request.files
         if spec.retry_refused:

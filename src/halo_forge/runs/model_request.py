@@ -13,12 +13,10 @@ from pathlib import Path
 from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.function import FUNCTION_OWNED_SETTINGS
-from halo_forge.models.messages import as_object
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request
 from halo_forge.models.token_limit import TokenLimit
 from halo_forge.problems import ProblemSet
-from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
-from halo_forge.results.token_limits import MAX_TOKENS_GIVEN, limit_of
+from halo_forge.results.token_limits import limit_of
 from halo_forge.runs import identity
 from halo_forge.runs.digests import prompt_digest
 from halo_forge.runs.episode_limits import RaisedLimits
@@ -37,8 +35,9 @@ from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import Solver
 from halo_forge.store import RunFiles, Scope
 from halo_forge.store.identity import started_run
+from halo_forge.store.record import LimitOrigin, RunRecord, SamplingRecord
 from halo_forge.tasks.registry import kind_of
-from halo_forge.types import JSONObject, Problem, SamplingOverrides
+from halo_forge.types import Problem, SamplingOverrides
 from halo_forge.types.events import Listener, Note
 
 _FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
@@ -51,6 +50,7 @@ class ModelRequest:
     Attributes:
         own_name: the model's name, apart from ``--model-name``. A server tells it only when it is opened.
         chooses_gap_limit: whether the token limit is the default of fill-in-the-middle, which depends on the problems.
+        keeps_former_limit: whether it is the default of the earlier release that started the run.
     """
 
     spec: RunSpec
@@ -60,6 +60,7 @@ class ModelRequest:
     sampling: SamplingSettings
     own_name: str
     chooses_gap_limit: bool
+    keeps_former_limit: bool = False
 
     @classmethod
     def of(cls, spec: RunSpec, chosen: ChosenProblems, listener: Listener) -> ModelRequest:
@@ -110,12 +111,22 @@ class ModelRequest:
     def has_protocols_limit(self) -> bool:
         return self.spec.protocol is not None and self.spec.max_tokens is None and self.spec.think_budget is None
 
-    def stored_run(self) -> JSONObject:
+    @property
+    def limit_origin(self) -> LimitOrigin | None:
+        if "max_tokens" in (self.sampling.left_to_server or ()):
+            return None
+        if self.keeps_former_limit:
+            return "former_default"
+        return "default" if self.sampling.limit.has_room else "chosen"
+
+    def stored_run(self) -> RunRecord:
         """The identity of the run to resume; empty if there is none."""
-        return {} if self.spec.fresh else started_run(self.files)
+        return RunRecord() if self.spec.fresh else started_run(self.files)
 
     def raised_limits(self, context: int | None = None) -> RaisedLimits:
         """How an agent's limits exceed those of the stored run, if the model now has this `context`."""
+        if self.solver.agent is None:
+            return RaisedLimits(RunRecord(), self.spec)
         config = self.solver.config if isinstance(self.solver, AgentSolver) else None
         scope = Scope({problem.id for problem in self.chosen.problems.problems}, self.spec.samples_each)
         return RaisedLimits(self.stored_run(), self.spec, config, context, scope)
@@ -132,48 +143,51 @@ class ModelRequest:
         if self.chooses_gap_limit:  # the stored run may have had other problems
             sampling = replace(sampling, max_tokens=stored_gap_limit(outputs) or usual.max_tokens)
         # A decision chooses the limit for both of its models, and finishes the cut answers of a run that it reuses.
-        if not isinstance(spec, StageSpec) and (limit := stored_default_limit(spec, outputs)):
-            sampling = sampling.with_limit(TokenLimit(limit, spec.think_budget))
-        if self.has_protocols_limit and (stored := limit_of(self.stored_run())) is not None and stored.is_default:
+        former_limit = None if isinstance(spec, StageSpec) else stored_default_limit(spec, outputs)
+        if former_limit is not None:
+            sampling = sampling.with_limit(TokenLimit(former_limit, spec.think_budget))
+        if self.has_protocols_limit and (stored := limit_of(self.stored_run())) is not None and stored.has_room:
             sampling = sampling.with_limit(stored)
-        return replace(self, sampling=sampling)
+        return replace(self, sampling=sampling, keeps_former_limit=self.keeps_former_limit or former_limit is not None)
 
-    def settings(self) -> JSONObject:
+    def settings(self) -> RunRecord:
         """The settings that decide the generated texts, apart from the model."""
         spec, agent = self.spec, self.solver.agent
         sampling = self.sampling.identity() if agent is None else self.sampling.identity(agent=agent.identity())
 
-        settings: JSONObject = {"sampling": sampling, "samples": spec.samples_each}
-        if spec.max_tries > 1:
-            settings |= {"tries": spec.max_tries, "feedback": spec.feedback_kind.value}
-        if agent is not None and agent.mentions_step_limit:
-            settings[PROMPT_NAMES_STEP_LIMIT] = True
-        if spec.max_tokens is not None:
-            settings[MAX_TOKENS_GIVEN] = True
-        return settings
+        has_tries = spec.max_tries > 1
+        return RunRecord(
+            sampling=SamplingRecord.of(sampling),
+            max_tokens_given=spec.max_tokens is not None,
+            max_tokens_origin=self.limit_origin,
+            prompt_names_step_limit=agent is not None and agent.mentions_step_limit,
+            samples=spec.samples_each,
+            tries=spec.max_tries if has_tries else None,
+            feedback=spec.feedback_kind.value if has_tries else None,
+        )
 
-    def assumed_settings(self, stored: JSONObject, judging: Judging) -> JSONObject:
+    def assumed_settings(self, stored: RunRecord, judging: Judging) -> RunRecord:
         """All settings of the run. What only the open model shows is assumed to be as `stored`.
 
         That is the model itself, a detected fill-in-the-middle template, and the model's own sampling settings.
         """
-        settings = {"model": stored.get("model"), **self.settings(), **judging.identity()}
-        before = as_object(stored.get("sampling"))
-        if (template := before.get("fim_template")) is not None:
-            settings["sampling"].setdefault("fim_template", template)
+        settings = self.settings()
+        before = stored.sampling
+        sampling = replace(settings.sampling, fim_template=self.sampling.fim_template or before.fim_template)
         if self.spec.sampling == "model":
-            own = {name for key in ("from_model", "left_to_server") for name in (key, *before.get(key, ()))}
+            own = {"from_model", *before.from_model, "left_to_server", *before.left_to_server}
             own -= self.spec.chosen_sampling().keys()
-            settings["sampling"] |= {name: value for name, value in before.items() if name in own}
-        return settings
+            values = {name: value for name, value in before.to_json().items() if name in own}
+            sampling = SamplingRecord.of(sampling.to_json() | values)
+        return judging.added_to(replace(settings, model=stored.model, sampling=sampling))
 
-    def prompt_digests(self, problems: ProblemSet, settings: JSONObject) -> dict[str, str]:
+    def prompt_digests(self, problems: ProblemSet, settings: RunRecord) -> dict[str, str]:
         """What the model is asked, by problem id. A template that is not detected yet is that of `settings`."""
-        template = self.sampling.fim_template or as_object(settings.get("sampling")).get("fim_template")
+        template = self.sampling.fim_template or settings.sampling.fim_template
         sampling, is_agent = replace(self.sampling, fim_template=template), self.solver.agent is not None
         return {problem.id: prompt_digest(problem, sampling, is_agent=is_agent) for problem in problems.problems}
 
-    def stored_settings(self, settings: JSONObject, problems: ProblemSet) -> JSONObject:
+    def stored_settings(self, settings: RunRecord, problems: ProblemSet) -> RunRecord:
         return identity.stored_settings(settings, problems, self.prompt_digests(problems, settings))
 
     def check(self, judging: Judging) -> None:

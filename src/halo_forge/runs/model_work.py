@@ -15,12 +15,10 @@ from halo_forge.errors import EngineError, StoreError
 from halo_forge.models.adapter_caveats import adapter_caveats
 from halo_forge.models.base import Sampler, ServesWeights, capabilities
 from halo_forge.problems import ProblemSet
-from halo_forge.results.token_limits import CANNOT_CONTINUE
 from halo_forge.runs import identity, reuse
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
-from halo_forge.runs.generation import Generation, ModelChanges, Quotas
-from halo_forge.runs.identity import FINGERPRINT, RunIdentity
+from halo_forge.runs.generation import Generation, Quotas
 from halo_forge.runs.inputs import fitting_problems
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.learned import learned_caveats
@@ -29,11 +27,13 @@ from halo_forge.runs.opened_model import OpenedModel
 from halo_forge.runs.outputs import Outputs, to_human_eval
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.resume import Resumption, stored_source
+from halo_forge.runs.reuse import ModelChanges
 from halo_forge.runs.spec import PhaseSpec, StageSpec
 from halo_forge.runs.token_limit import cannot_finish
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.solvers.episodes import probe
 from halo_forge.store import JudgedSample, RunStore, Scope
+from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.reopening import stored_samples
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Caveat, FinishReason, JSONObject
@@ -75,12 +75,12 @@ class ModelWork(RunWork):
             problems, judging = fitting, replace(judging, problems=fitting)
 
         outputs = Outputs.declared(spec, request.output, judging.problems.problems)
-        settings = {"model": model.identity(), **request.settings(), **judging.identity()}
+        settings = judging.added_to(replace(request.settings(), model=model.identity()))
         requested, changes = _compared_with_stored(model, request.stored_settings(settings, judging.problems))
         judgeable = {problem.id for problem in problems.problems if problem.fault is None}
         return cls(
             judging=judging,
-            settings=settings | request.chosen.shard_settings,
+            settings=replace(settings, shard=request.chosen.shard_settings),
             outputs=outputs,
             resumption=_resumption(model, requested, judging.problems, _binding(changes, model, problems)),
             scope=Scope({problem.id for problem in problems.problems}, spec.samples_each),
@@ -94,7 +94,7 @@ class ModelWork(RunWork):
             quotas=quotas,
         )
 
-    def description(self, store: RunStore) -> JSONObject:
+    def description(self, store: RunStore) -> ModelRecord:
         return self.model.description(store)
 
     def complete(self, session: Session) -> WorkDone:
@@ -110,7 +110,7 @@ class ModelWork(RunWork):
 
         model = generation.model.description(session.store)
         if failure is None and self._cannot_finish(generation.model, session.store):
-            model[CANNOT_CONTINUE] = True
+            model = replace(model, cannot_continue=True)
         return WorkDone(model, failure, tuple(self.caveats(session.store)))
 
     def _cannot_finish(self, model: OpenedModel, store: RunStore) -> bool:
@@ -118,8 +118,8 @@ class ModelWork(RunWork):
         request = model.request
         if request.solver.agent is not None or isinstance(request.spec, PhaseSpec) or model.engine.info.deterministic:
             return False
-        if (known := store.identity["model"].get(CANNOT_CONTINUE)) is not None:
-            return bool(known)
+        if (known := store.record.model.cannot_continue) is not None:
+            return known
 
         failed = (one.sample for one in self.judgeable.of(store.read_judged()) if not one.verdict.passed)
         cut = next((s for s in failed if s.finish_reason is FinishReason.LENGTH and not s.is_cut_before_limit), None)
@@ -128,7 +128,7 @@ class ModelWork(RunWork):
         problem = next(problem for problem in self.problems.problems if problem.id == cut.problem_id)
         try:
             cannot = cannot_finish(model.engine, request.sampling, problem, cut)
-            store.update_identity({**store.identity, "model": {**store.identity["model"], CANNOT_CONTINUE: cannot}})
+            identity.set_model(store, replace(store.record.model, cannot_continue=cannot))
         except (EngineError, StoreError):  # advice is no reason to lose a finished run's result
             return False
         return cannot
@@ -138,7 +138,7 @@ class ModelWork(RunWork):
         yield from learned_caveats(self.judging.problems.problems, self.model.learned)
         if self.model.weights is not None:
             yield from adapter_caveats(self.model.weights)
-        if warning := self.changes.warning or store.identity["model"].get(identity.WEIGHTS_WARNING):
+        if warning := self.changes.warning or store.record.model.weights_warning:
             yield Caveat("weights_changed", warning)
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterator[JudgedSample]:
@@ -186,21 +186,21 @@ def _with_failed_set_ups(model: OpenedModel, judging: Judging, listener: Listene
     return mark_unjudgeable(problems, faults, allow_all=True)
 
 
-def _compared_with_stored(model: OpenedModel, requested: JSONObject) -> tuple[JSONObject, ModelChanges]:
+def _compared_with_stored(model: OpenedModel, requested: RunRecord) -> tuple[RunRecord, ModelChanges]:
     """The `requested` identity with what identifies the weights, and how the model differs from the stored one."""
     stored = model.request.stored_run()
     if model.gguf_file is not None:
         requested = with_earlier_model_hash(requested, stored, model.gguf_file)
 
     # --tries gives a base model chat prompts.
-    prompts = tuple(reuse.style_differences(RunIdentity.of(stored), RunIdentity.of(requested)))
+    prompts = tuple(reuse.style_differences(stored, requested))
     if not isinstance(model.engine, ServesWeights):
         return requested, ModelChanges(prompts)
 
     fingerprint = model.engine.fingerprint()
-    weights, note = reuse.check_weights(stored, fingerprint, other_address=_other_address(model))
-    requested = requested | {"model": requested["model"] | {FINGERPRINT: fingerprint}}
-    return requested, ModelChanges(weights + prompts, note)
+    changes = reuse.check_weights(stored, fingerprint, other_address=_other_address(model))
+    requested = replace(requested, model=replace(requested.model, fingerprint=fingerprint))
+    return requested, replace(changes, differences=changes.differences + prompts)
 
 
 def _other_address(model: OpenedModel) -> str | None:
@@ -221,9 +221,7 @@ def _binding(changes: ModelChanges, model: OpenedModel, problems: ProblemSet) ->
     return changes.differences
 
 
-def _resumption(
-    model: OpenedModel, requested: JSONObject, problems: ProblemSet, changes: tuple[str, ...]
-) -> Resumption:
+def _resumption(model: OpenedModel, requested: RunRecord, problems: ProblemSet, changes: tuple[str, ...]) -> Resumption:
     request, closes_thinking = model.request, capabilities(model.engine).closes_thinking
     raised = request.raised_limits(capabilities(model.engine).context)
     resumption = Resumption(

@@ -18,12 +18,11 @@ from halo_forge.models.defaults import describe_sampling, with_model_sampling
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.function import FunctionEngine
 from halo_forge.models.keeping import KEEPER
-from halo_forge.models.messages import as_object
 from halo_forge.models.preview import users_files
 from halo_forge.models.prompt_style import prompt_choice, with_name_warning
 from halo_forge.models.registry import TORCH_ENGINES, EngineRequest, ModelSource, fallback
 from halo_forge.problems.fingerprints import Fingerprint
-from halo_forge.runs import identity, opening_notes
+from halo_forge.runs import opening_notes
 from halo_forge.runs.inputs import download_model
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.model_request import ModelRequest
@@ -31,11 +30,9 @@ from halo_forge.runs.planning import engine_request
 from halo_forge.runs.protocol_room import with_room_to_think
 from halo_forge.runs.spec import PhaseSpec
 from halo_forge.store import RunStore
+from halo_forge.store.record import ModelRecord
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Listener, Note
-
-# The result describes the samples, so these keys come from the stored run, and not from the engine that is open now.
-_STORED_KEYS = ("engine", "prompt_style", "thinking", *identity.ACCUMULATED_KEYS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,19 +66,30 @@ class OpenedModel:
         engine = self.closing.enter_context(contextlib.closing(KEEPER.open(other)))
         return replace(self, engine=engine, engine_request=other)
 
-    def identity(self) -> JSONObject:
+    def identity(self) -> ModelRecord:
         """The model as a run stores it. It keeps a server's own name, because nothing else identifies that model."""
         stored = {key: value for key, value in self._facts().items() if key not in ("source", "size_bytes")}
         runs_as = self.engine.info.runs_as
-        return stored if runs_as is None else stored | {"runs_as": list(runs_as)}
+        return ModelRecord.of(stored if runs_as is None else stored | {"runs_as": list(runs_as)})
 
-    def description(self, store: RunStore) -> JSONObject:
-        """The model as a result shows it, with the engine versions and refused settings of all sessions."""
-        stored = store.identity["model"]
-        of_all_sessions = {key: stored[key] for key in _STORED_KEYS if key in stored}
-        if stored.get(identity.LACKS_TEMPLATE):  # the stored style is the one that was assumed before the first request
-            of_all_sessions["prompt_style"] = PromptStyle.COMPLETION.value
-        return {**self._facts(), "name": self.request.name, "size_bytes": self.size_bytes, **of_all_sessions}
+    def description(self, store: RunStore) -> ModelRecord:
+        """The model as a result shows it. That describes the samples of all sessions, and not the open engine."""
+        stored = store.record.model
+        model = ModelRecord.of({**self._facts(), "name": self.request.name, "size_bytes": self.size_bytes})
+        if stored.prompt_style is not None:
+            model = replace(model, prompt_style=stored.prompt_style, thinking=stored.thinking)
+        if stored.lacks_template:  # the stored style is the one that was assumed before the first request
+            model = replace(model, prompt_style=PromptStyle.COMPLETION.value)
+
+        return replace(
+            model,
+            engine=stored.engine or model.engine,
+            engine_version=stored.engine_version or model.engine_version,
+            deterministic=model.deterministic if stored.deterministic is None else stored.deterministic,
+            omitted_settings=stored.omitted_settings,
+            devices=stored.devices,
+            remote=stored.remote,
+        )
 
     def _facts(self) -> JSONObject:
         facts = asdict(self.engine.info)
@@ -171,8 +179,7 @@ def _stored_fallback(request: ModelRequest, first_choice: EngineRequest) -> Engi
     other = None if request.spec.fresh else fallback(first_choice)
     if other is None or other.source.engine in GGUF_ENGINES:
         return None
-    stored_engine = as_object(request.stored_run().get("model")).get("engine")
-    return other if stored_engine == other.source.engine else None
+    return other if request.stored_run().model.engine == other.source.engine else None
 
 
 def _with_fim_template(model: OpenedModel) -> OpenedModel:

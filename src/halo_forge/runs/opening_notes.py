@@ -40,11 +40,11 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
             thinking = f"; thinking is {'on' if choice.thinking else 'off'} {reason}"
         yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
         if choice.warning is not None:
-            yield Note(f"WARNING: {choice.warning}", alarming=True)
+            yield Note.warning(choice.warning)
     if settings.prompt_revision != new.prompt_revision:
         yield kept_revision_note(settings.prompt_revision, new.prompt_revision)
     kept, usual = settings.limit, new.limit
-    if kept != usual and not kept.is_default and "max_tokens" not in (settings.left_to_server or ()):
+    if kept != usual and not kept.has_room and "max_tokens" not in (settings.left_to_server or ()):
         yield Note(f"note: the stored run keeps --max-tokens {kept.max_tokens}; --fresh gives {usual}")
 
 
@@ -52,10 +52,10 @@ def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) ->
     """A note on the fill-in-the-middle template. A wrong template raises no error and only lowers the score."""
     named = f"{template}, which is {fim.TEMPLATES[template]}" if template in fim.TEMPLATES else repr(template)
     if template not in fim.TEMPLATES and "{suffix}" not in template:
-        return Note(f"WARNING: the template {named} has no {{suffix}}, so the model never sees it", alarming=True)
+        return Note.warning(f"the template {named} has no {{suffix}}, so the model never sees it")
     if missing_tokens:
         lacks = f"the model has no token {missing_tokens[0]}, so expect a low score"
-        return Note(f"WARNING: fill-in-the-middle with the template {named}: {lacks}", alarming=True)
+        return Note.warning(f"fill-in-the-middle with the template {named}: {lacks}")
     reason = "--fim-template asks for it" if is_given else "the model has its tokens"
     return Note(f"template: {named}, because {reason}")
 
@@ -78,4 +78,4 @@ def placement_note(placement: Placement) -> Note:
     if placement.gpu_layers == placement.layers:
         return Note(f"running on {placement}")
     advice = "raise gpu_layers if you set it, or else free the GPU's memory, or use a smaller model or context"
-    return Note(f"WARNING: running on {placement}; what is not on the GPU is slower; {advice}", alarming=True)
+    return Note.warning(f"running on {placement}; what is not on the GPU is slower; {advice}")

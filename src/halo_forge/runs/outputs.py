@@ -21,6 +21,7 @@ from halo_forge.store import RunFiles
 from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, is_special_file, store_errors
 from halo_forge.store.lines import decode_line, intact_lines, read_lines
 from halo_forge.store.ownership import Output, beside, declare, document_with, head_matches, lines_with, read_document
+from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
 
 _MAX_REASON_CHARS = 200  # characters, in a line of --results-jsonl
@@ -94,7 +95,8 @@ def _is_result(path: Path) -> bool:
         data = read_document(path)
     except ValueError:  # a copy that was cut off still starts with our first key
         return beside(_record_output(RunFiles.of(path)), head_matches(rb'\A\{\n  "total": '))(path)
-    return "pass_at_k" in data and ("halo_forge" in data["run"] or "looks" in data["run"])  # `decide` adds the looks
+    run = RunRecord.of_result(data)
+    return "pass_at_k" in data and (run.is_ours or bool(run.looks))  # `decide` adds the looks
 
 
 def _is_copy_of_problems(files: RunFiles) -> bool:

@@ -198,7 +198,7 @@ class Workload:
     def _needed_room(self, problem: Problem) -> int:
         """The tokens that the context should leave for an answer. The default limit is more than most answers need."""
         sampling = self.sampling.of(problem)
-        return USUAL_ANSWER_TOKENS if sampling.limit.is_default else sampling.max_total_tokens
+        return USUAL_ANSWER_TOKENS if sampling.limit.has_room else sampling.max_total_tokens
 
     def _long_prompt_warnings(self, lengths: Sequence[int], context: int | None) -> Iterator[str]:
         if context is None:
@@ -228,7 +228,7 @@ def engine_request(
     prompt_bytes = longest_prompt(problems, sampling)
     answer_tokens = longest_answer(problems, sampling)
     # The prompt of a later try also contains all earlier answers, without their thinking, and their feedback.
-    earlier_answer = USUAL_ANSWER_TOKENS if sampling.limit.is_default else answer_tokens
+    earlier_answer = USUAL_ANSWER_TOKENS if sampling.limit.has_room else answer_tokens
     prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * earlier_answer + feedback.MAX_BYTES)
     chosen = spec.chosen_sampling()
     return EngineRequest(

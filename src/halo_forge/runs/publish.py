@@ -86,11 +86,12 @@ def deliver(
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
         origin = f"the stored verdicts come from {describe_judges(result)}"
         listener(Note(f"note: {origin}; {how_to_judge_again(result, ())}", kind=NoteKind.OLD_VERDICTS))
-    if failure is not None:
-        remedy = "" if isinstance(failure, NeedsNewRun) else f"; {advice}"
-        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}{remedy}", kind=NoteKind.STOPPED_EARLY))
+    if isinstance(failure, NeedsNewRun):
+        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}", kind=NoteKind.NEEDS_NEW_RUN))
+    elif failure is not None:
+        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}; {advice}", kind=NoteKind.STOPPED_EARLY))
     if result.total_unscored:
-        scope = Scope({problem.id for problem in problems.problems}, result.setting("samples"))
+        scope = Scope({problem.id for problem in problems.problems}, result.run_record.samples)
         stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))
         errors = (judged.verdict.detail for _, judged in stored if judged.verdict.score is None)
         reasons = Counter(detail.partition("\n")[0] for detail in errors).most_common()

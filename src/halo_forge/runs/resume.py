@@ -10,36 +10,32 @@ A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three qu
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError
-from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet
-from halo_forge.results.revisions import prompt_revision_of
-from halo_forge.results.token_limits import limit_of
 from halo_forge.runs import reuse
 from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.episode_limits import RaisedLimits
-from halo_forge.runs.identity import ASKED, FORMAT, JUDGED, Hashes, RunIdentity, stored_hashes
 from halo_forge.runs.judging import with_cluster_of_result
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec, StageSpec
 from halo_forge.runs.token_limit import HigherLimit, with_limits_of
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
-    EARLIER_TIMES,
     different_run,
     files_with_work,
     join_differences,
-    read_identity,
     resumed_identity,
     started_run,
+    stored_record,
 )
 from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.ownership import read_document
+from halo_forge.store.record import FORMAT, ProblemsRecord, RunRecord
 from halo_forge.store.reopening import read_cut
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.store.run import back_up_run, has_texts
@@ -51,25 +47,26 @@ from halo_forge.version import PROGRAM_PROMPT_REVISION
 def start_over(spec: RunSpec) -> RunSpec:
     """Apply ``--fresh`` now to a run that starts later. Returns the spec to start it with."""
     files = RunFiles.of(Path(str(spec.output)))
-    if not (identity := read_identity(files)):
+    if not (record := stored_record(files)):
         back_up_run(files)  # such as a result that was kept without its other files
         return spec
-    RunStore.open(files.result, identity, fresh=True).close()
+    RunStore.open(files.result, record.to_json(), fresh=True).close()
     return spec.model_copy(update={"fresh": False})
 
 
 def stored_source(files: RunFiles) -> str | None:
     """The path or the address of a run's model in its last session; ``None`` if no file shows it."""
     for file in (files.pending, files.result):
-        with suppress(OSError, ValueError, LookupError, TypeError):
-            return str(read_document(file)["run"]["model"]["source"])
+        with suppress(OSError, ValueError):
+            if source := RunRecord.of_result(read_document(file)).model.source:
+                return source
     return None
 
 
 def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
     """The revision of the prompts with which to resume the runs at these result files; ``None`` if none was started."""
     for output in outputs:
-        if revision := prompt_revision_of(started_run(RunFiles.of(output))):
+        if revision := started_run(RunFiles.of(output)).sampling.prompt_revision:
             return min(revision, PROGRAM_PROMPT_REVISION)  # we lack a newer version's prompts, so its run is refused
     return None
 
@@ -77,18 +74,18 @@ def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
 def stored_gap_limit(outputs: Iterable[Path]) -> int | None:
     """The default token limit of fill-in-the-middle with which one of these runs was started, if any."""
     for output in outputs:
-        limit = as_object(started_run(RunFiles.of(output)).get("sampling")).get("max_tokens")
+        limit = started_run(RunFiles.of(output)).sampling.max_tokens
         if limit in GAP_LIMITS:
-            return int(limit)
+            return limit
     return None
 
 
 def stored_default_limit(spec: RunSpec, outputs: Iterable[Path]) -> int | None:
     """The default token limit of an earlier version, if one of these runs has it and `spec` asks for no other."""
     for output in () if spec.fresh or spec.max_tokens is not None else outputs:
-        limits = limit_of(started_run(RunFiles.of(output)))
-        if limits is not None and limits.is_former_default and limits.think_budget == spec.think_budget:
-            return limits.max_tokens
+        run = started_run(RunFiles.of(output))
+        if run.max_tokens_origin == "former_default" and run.sampling.think_budget == spec.think_budget:
+            return run.sampling.max_tokens
     return None
 
 
@@ -110,7 +107,7 @@ class Resumption:
     def __init__(
         self,
         output: Path,
-        identity: JSONObject,
+        identity: RunRecord,
         spec: RunSpec,
         problems: ProblemSet,
         changes: tuple[str, ...] = (),
@@ -123,7 +120,7 @@ class Resumption:
         files = RunFiles.of(output)
         with store_errors(output):
             files.require_regular_files()
-            self.stored: JSONObject = {} if spec.fresh else started_run(files)
+            self.stored = RunRecord() if spec.fresh else started_run(files)
             self.earlier = earlier_problems(files, self.stored, problems, spec)
 
         self.renamed: Mapping[str, str] = {} if self.earlier is None else self.earlier.renamed
@@ -142,17 +139,18 @@ class Resumption:
     def open(self, on_verdict: OnVerdict, listener: Listener) -> RunStore:
         """Start or resume the run. Raises `StoreError` if the stored run has other settings, or cannot be written."""
         with store_errors(self.output):
-            rises = list(self.raised.notes(RunFiles.of(self.output)))
-        requested = Scope(self.identity["problems"]["hashes"], self.spec.samples_each)
+            notes = list(self.raised.notes(RunFiles.of(self.output)))
+        requested = Scope(self.identity.problems.hashes, self.spec.samples_each)
+        may_continue = self.raised.may_continue or self.higher_limit is not None
         store = RunStore.open(
             self.output,
-            self.identity,
+            self.identity.to_json(),
             fresh=self.starts_over,
             rejudge=self.rejudges,
             renamed=self.renamed,
             retry_refused=self.spec.retry_refused,
             scope=None if isinstance(self.spec, StageSpec) else requested,
-            continues=self._continues if rises or self.spec.retry_refused or self.higher_limit else None,
+            continues=self._continues if may_continue else None,
             start_of=None if self.higher_limit is None else self.higher_limit.start_of,
             on_verdict=on_verdict,
             reconcile=self.reconcile,
@@ -160,8 +158,8 @@ class Resumption:
         if self.corrects_problems:
             why = "the tests have changed, or this version reads the problems differently"
             listener(Note(f"note: {why}, so the stored samples are judged again"))
-        for rise in rises:
-            listener(Note(rise, alarming=rise.startswith("WARNING")))
+        for note in notes:
+            listener(note)
         if self.higher_limit is not None:
             old, new = self.higher_limit.old, self.higher_limit.new
             rise = f"the token limit {'rises' if new.total > old.total else 'changes'} from {old} to {new}"
@@ -171,22 +169,25 @@ class Resumption:
     def check(self) -> None:
         """Raise the error that `open` would raise for a stored run with other settings. Nothing is written."""
         if not self.starts_over:
-            as_stored = json.loads(encode_document(self.identity))  # with lists instead of tuples
+            as_stored = json.loads(encode_document(self.identity.to_json()))  # with lists instead of tuples
             with store_errors(self.output):
                 resumed_identity(RunFiles.of(self.output), as_stored, self.reconcile)
 
     @property
     def starts_over(self) -> bool:
         """Whether the stored run is set aside. A scored run loses no text by that, because its file is read again."""
-        scores_again = self.spec.samples_file is not None and "samples_file" in self.stored
+        scores_again = self.spec.samples_file is not None and bool(self.stored.samples_file)
         return self.spec.fresh or (scores_again and self.corrects_problems)
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
+        return self._resumed(files, RunRecord.of(stored), RunRecord.of(requested)).to_json()
+
+    def _resumed(self, files: RunFiles, stored: RunRecord, requested: RunRecord) -> RunRecord:
         if not files_with_work(files):
             return requested
         raised = replace(self.raised, stored=stored)
-        resumed = raised.applied(files, stored, requested)
+        resumed = raised.applied(files, requested)
         if self.higher_limit is not None:
             resumed = with_limits_of(resumed, requested)
         hashes = self._check_same_texts(files, resumed, requested)
@@ -200,40 +201,45 @@ class Resumption:
         if not has_texts(files):  # they were deleted, so nothing is kept that the stored identity describes
             return requested
 
-        adds_problems = requested["problems"]["hashes"].keys() - hashes["hashes"].keys()
-        adds_tools = requested["tools"].keys() - as_object(stored.get("tools")).keys()  # they were installed since
-        adds_samples = requested.get("samples_file") != stored.get("samples_file")
-        adds_hashes = "format" not in stored  # the first format has none for each problem, and merge needs them
+        adds_problems = requested.problems.hashes.keys() - hashes.hashes.keys()
+        adds_tools = requested.tools.keys() - stored.tools.keys()  # they were installed since
+        adds_samples = requested.samples_file != stored.samples_file
+        adds_hashes = not stored.problems.hashes  # merge needs them
         if adds_problems or adds_tools or adds_samples or adds_hashes or not keeps_verdicts:
             return _extended_identity(resumed, requested, hashes, keeps_verdicts)
         return resumed
 
-    def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
+    def _check_same_texts(self, files: RunFiles, stored: RunRecord, requested: RunRecord) -> ProblemsRecord:
         """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
-        hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
-        binding = self._binding_hashes(files, hashes or {}, requested["problems"])
-        there, now = replace(RunIdentity.of(stored), problems=binding), RunIdentity.of(requested)
+        hashes = stored.problems if self.earlier is None else self.earlier.hashes
+        binding = self._binding_hashes(files, hashes or ProblemsRecord(), requested.problems)
+        there = replace(stored, problems=binding)
 
-        changes = [*self.other_differences, *reuse.text_changes(there, now)]
+        changes = [*self.other_differences, *reuse.text_changes(there, requested)]
         if hashes is None:
             can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
             advice = "; if only the tests in their file changed, --rejudge keeps the texts" if can_rejudge else ""
             changes.insert(0, f"other problems{advice}")
         if changes:
-            raise different_run(files, [*changes, *reuse.judging_differences(there, now)])
+            raise different_run(files, [*changes, *reuse.judging_differences(there, requested)])
         return binding
 
-    def _binding_hashes(self, files: RunFiles, stored: Hashes, requested: Hashes) -> Hashes:
+    def _binding_hashes(self, files: RunFiles, stored: ProblemsRecord, requested: ProblemsRecord) -> ProblemsRecord:
         """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
-        if not reuse.changed_problems(stored, requested, stored.keys()):  # no need to read the samples
+        if not reuse.changed_problems(stored, requested):  # no need to read the samples
             return stored
 
         progress = peek(files)
-        unjudged = requested["hashes"].keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
+        unjudged = requested.hashes.keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
         waiting = () if self.spec.samples_file is not None else progress.waiting  # a file's texts are read again
         unanswered = unjudged - {self.renamed.get(name, name) for name, _ in (*waiting, *read_cut(files))}
-        unbound = {"hashes": unjudged, JUDGED: unjudged, ASKED: unanswered, "prompts": unanswered, "forms": unanswered}
-        return {kind: {key: stored[kind][key] for key in stored[kind] if key not in unbound[kind]} for kind in stored}
+        return ProblemsRecord(
+            hashes=_without(stored.hashes, unjudged),
+            judged=_without(stored.judged, unjudged),
+            prompts=_without(stored.prompts, unanswered),
+            forms=_without(stored.forms, unanswered),
+            asked=_without(stored.asked, unanswered),
+        )
 
 
 def _has_verdicts(files: RunFiles) -> bool:
@@ -241,40 +247,46 @@ def _has_verdicts(files: RunFiles) -> bool:
     return any(line.verdict.score is not None for line in lines)
 
 
-def _check_same_verdicts(files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> None:
+def _check_same_verdicts(files: RunFiles, stored: RunRecord, requested: RunRecord, hashes: ProblemsRecord) -> None:
     """Raise `StoreError` if the stored verdicts are of other settings."""
-    changes = reuse.verdict_changes(replace(RunIdentity.of(stored), problems=hashes), RunIdentity.of(requested))
+    changes = reuse.verdict_changes(replace(stored, problems=hashes), requested)
     if not changes:
         return
     what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
-    if "samples_file" in requested:
+    if requested.samples_file:
         raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
     advice = "start over with --fresh, or keep its texts, and judge them again with --rejudge"
     raise JudgedDifferently(f"{what}; {advice}")
 
 
-def _extended_identity(stored: JSONObject, requested: JSONObject, hashes: Hashes, keeps_verdicts: bool) -> JSONObject:
+def _extended_identity(
+    stored: RunRecord, requested: RunRecord, hashes: ProblemsRecord, keeps_verdicts: bool
+) -> RunRecord:
     """The requested identity, merged with the stored identity's record of the samples that are kept."""
-    problems = requested["problems"]
     # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
-    keeps_format = "format" in stored and any(name not in problems["hashes"] for name in hashes["hashes"])
-    earlier_tools = as_object(stored.get("tools")) if keeps_verdicts else {}
-    return {
-        **requested,
-        **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
-        "format": stored["format"] if keeps_format else FORMAT,
-        "model": stored.get("model"),  # lists the engine versions of all sessions
-        "sandbox": stored["sandbox"] if keeps_verdicts else requested["sandbox"],
-        "problems": {"name": problems["name"], **_joined_hashes(hashes, stored_hashes(requested), keeps_verdicts)},
-        "tools": {**earlier_tools, **requested["tools"]},
-    }
+    keeps_format = stored.problems.hashes and hashes.hashes.keys() - requested.problems.hashes.keys()
+    return replace(
+        requested,
+        format=stored.format if keeps_format else FORMAT,
+        earlier_times=stored.earlier_times,
+        model=stored.model,  # lists the engine versions of all sessions
+        sandbox=stored.sandbox if keeps_verdicts else requested.sandbox,
+        problems=_joined_hashes(hashes, requested.problems, keeps_verdicts),
+        tools=stored.tools | requested.tools if keeps_verdicts else requested.tools,
+    )
 
 
-def _joined_hashes(stored: Hashes, requested: Hashes, keeps_verdicts: bool) -> Hashes:
+def _joined_hashes(stored: ProblemsRecord, requested: ProblemsRecord, keeps_verdicts: bool) -> ProblemsRecord:
     """The hashes of both. Work that was stored without a digest gets none, because its inputs were not observed."""
-    with_work = {ASKED: stored["prompts"], JUDGED: stored["hashes"] if keeps_verdicts else {}}
-    joined = dict(stored)
-    for kind, values in requested.items():
-        if new := {name: value for name, value in values.items() if name not in with_work.get(kind, ())}:
-            joined[kind] = stored.get(kind, {}) | new
-    return joined
+    return replace(
+        requested,
+        hashes=stored.hashes | requested.hashes,
+        prompts=stored.prompts | requested.prompts,
+        forms=stored.forms | requested.forms,
+        asked=stored.asked | _without(requested.asked, stored.prompts),
+        judged=stored.judged | _without(requested.judged, stored.hashes if keeps_verdicts else ()),
+    )
+
+
+def _without(hashes: Mapping[str, str], ids: Container[str]) -> dict[str, str]:
+    return {name: value for name, value in hashes.items() if name not in ids}

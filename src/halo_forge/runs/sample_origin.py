@@ -5,17 +5,16 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halo_forge.models.messages import as_object, as_objects
-from halo_forge.results.token_limits import MAX_TOKENS_GIVEN
 from halo_forge.store.ownership import read_document
+from halo_forge.store.record import ProblemsRecord, RunRecord
 from halo_forge.types import Caveat, JSONObject
 
 _SAMPLES_OF_RUN = re.compile(r"(?P<run>.*)\.samples\.jsonl(?P<backup>(\.old-\d+)?)(\.gz)?")
 _RESULT_SUFFIXES = (".pending.jsonl", ".json", "")  # the latest first; a result such as v1.5 has no .json
-_ABOUT_ANSWERS = ("sampling", MAX_TOKENS_GIVEN)
 _ABOUT_MODEL = ("learned", "adapter_unused", "weights_changed")  # the kinds of caveat that the samples do not show
 
 
@@ -24,14 +23,22 @@ class SampleOrigin:
     """What the files beside the samples say. All is empty for the samples of another tool.
 
     Attributes:
-        settings: those that decided the answers, as a result shows them.
-        identity: see `halo_forge.runs.identity`.
+        run: its settings, as its result shows them.
+        problems: the hashes that it has stored.
     """
 
-    model: JSONObject = field(default_factory=dict)
-    settings: JSONObject = field(default_factory=dict)
+    run: RunRecord = field(default_factory=RunRecord)
+    problems: ProblemsRecord = field(default_factory=ProblemsRecord)
     caveats: tuple[Caveat, ...] = ()
-    identity: JSONObject = field(default_factory=dict)
+
+    def added_to(self, settings: RunRecord) -> RunRecord:
+        """`settings` with those that decided the answers."""
+        return replace(
+            settings,
+            sampling=self.run.sampling,
+            max_tokens_given=self.run.max_tokens_given,
+            max_tokens_origin=self.run.max_tokens_origin,
+        )
 
 
 def origin_of(samples: str) -> SampleOrigin:
@@ -39,10 +46,9 @@ def origin_of(samples: str) -> SampleOrigin:
     for parts in filter(None, map(_SAMPLES_OF_RUN.fullmatch, (samples, os.path.realpath(samples)))):
         identity, *results = (_read(parts["run"] + end + parts["backup"]) for end in (".run.json", *_RESULT_SUFFIXES))
         for result in (*results, {"run": identity}):
-            run = as_object(result.get("run"))
-            if isinstance(as_object(run.get("model")).get("name"), str):
-                settings = {key: run[key] for key in _ABOUT_ANSWERS if key in run}
-                return SampleOrigin(run["model"], settings, _caveats_about_model(result), identity)
+            run = RunRecord.of_result(result)
+            if run.model.name is not None:
+                return SampleOrigin(run, RunRecord.of(identity).problems, _caveats_about_model(result))
     return SampleOrigin()
 
 

@@ -482,8 +482,11 @@ class StageSpec(RunSpec, frozen=True):
 class PhaseSpec(RunSpec, frozen=True):
     """A phase of a training. Its seed is derived, so it is left out if a teacher's server refuses it."""
 
+    whole_completions: bool = False
+
     def chosen_sampling(self) -> dict[str, str]:
-        return {name: option for name, option in super().chosen_sampling().items() if name != "seed"}
+        chosen = super().chosen_sampling()
+        return {name: option for name, option in chosen.items() if name not in ("seed", "whole_completions")}
 
 
 class TrainingRunSpec(PhaseSpec, frozen=True):

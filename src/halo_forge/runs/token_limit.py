@@ -14,13 +14,13 @@ from dataclasses import dataclass, replace
 from halo_forge.errors import NeedsNewRun, StoreError, quote_path
 from halo_forge.models.base import ContinuesAnswers, Engine, GenerationRequest, Sampler, SamplingSettings
 from halo_forge.models.token_limit import TokenLimit
-from halo_forge.results.answer_faults import has_completion_prompts
-from halo_forge.results.token_limits import LIMIT_KEYS, MAX_TOKENS_GIVEN, limit_of
+from halo_forge.results.token_limits import limit_of
 from halo_forge.runs.pipeline import generate_requested
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import RunFiles
+from halo_forge.store.record import RunRecord
 from halo_forge.store.reopening import stored_samples
-from halo_forge.types import FinishReason, JSONObject, Problem, PromptStyle, Sample, thinking
+from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, thinking
 
 _WHY_NEW_RUN = "and drawing it again would favour short answers; start a new run with another --output, or --fresh"
 
@@ -42,17 +42,17 @@ class HigherLimit:
 
     @classmethod
     def between(
-        cls, stored: JSONObject, requested: JSONObject, problems: Iterable[Problem], *, closes_thinking: bool
+        cls, stored: RunRecord, requested: RunRecord, problems: Iterable[Problem], *, closes_thinking: bool
     ) -> HigherLimit | None:
         """The rise between the settings of two runs, if there is one. An episode can't be continued within a reply."""
         old, new = limit_of(stored), limit_of(requested)
-        if old is None or new is None or "agent" in stored["sampling"]:
+        if old is None or new is None or stored.agent:
             return None
         is_higher = new.max_tokens > old.max_tokens or new.total >= old.total
         if not is_higher or new == old:
             return None
         by_id = {problem.id: problem for problem in problems}
-        return cls(old, new, by_id, closes_thinking, is_chat=not has_completion_prompts(stored))
+        return cls(old, new, by_id, closes_thinking, is_chat=not stored.has_completion_prompts)
 
     def start_of(self, sample: Sample) -> Sample | None:
         """The part of a stored sample from which it continues; ``None`` if the sample stays as it is."""
@@ -94,12 +94,17 @@ class HigherLimit:
         return StoreError(f"{quote_path(str(files.result))} cannot continue at a token limit of {self.new}: {why}")
 
 
-def with_limits_of(stored: JSONObject, requested: JSONObject) -> JSONObject:
+def with_limits_of(stored: RunRecord, requested: RunRecord) -> RunRecord:
     """The settings of a stored run, with the requested token limits."""
-    sampling = {key: value for key, value in stored["sampling"].items() if key not in LIMIT_KEYS}
-    sampling |= {key: value for key, value in requested["sampling"].items() if key in LIMIT_KEYS}
-    settings = {key: value for key, value in stored.items() if key != MAX_TOKENS_GIVEN}
-    return settings | {"sampling": sampling} | ({MAX_TOKENS_GIVEN: True} if MAX_TOKENS_GIVEN in requested else {})
+    new = requested.sampling
+    return replace(
+        stored,
+        sampling=replace(
+            stored.sampling, max_tokens=new.max_tokens, think_budget=new.think_budget, think_room=new.think_room
+        ),
+        max_tokens_given=requested.max_tokens_given,
+        max_tokens_origin=requested.max_tokens_origin,
+    )
 
 
 def generate_or_finish(

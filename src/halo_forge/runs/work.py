@@ -15,6 +15,7 @@ from halo_forge.runs.judging import Judging
 from halo_forge.runs.outputs import Outputs
 from halo_forge.runs.resume import Resumption
 from halo_forge.store import JudgedSample, RunStore, Scope
+from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.types import Caveat, JSONObject
 from halo_forge.types.events import Listener, Note
 
@@ -57,7 +58,7 @@ class WorkDone:
         notes: shown after the result.
     """
 
-    model: JSONObject
+    model: ModelRecord
     failure: EngineError | None = None
     caveats: tuple[Caveat, ...] = ()
     model_names: Mapping[str, str] | None = None
@@ -77,7 +78,7 @@ class RunWork(ABC):
     """
 
     judging: Judging
-    settings: JSONObject
+    settings: RunRecord
     outputs: Outputs
     resumption: Resumption
     scope: Scope
@@ -87,7 +88,7 @@ class RunWork(ABC):
     draws_more: bool = False
 
     @abstractmethod
-    def description(self, store: RunStore) -> JSONObject:
+    def description(self, store: RunStore) -> ModelRecord:
         """The model's description, as far as it is known before the work."""
 
     @abstractmethod

@@ -57,7 +57,7 @@ def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:
 
 def function_end(problem: Problem, settings: SamplingSettings) -> FunctionEnd | None:
     """What ends a completion after its function. A protocol decides that itself."""
-    if settings.protocol is not None or os.environ.get(WHOLE_COMPLETIONS) == "1":
+    if settings.protocol is not None or settings.whole_completions or os.environ.get(WHOLE_COMPLETIONS) == "1":
         return None
     return FunctionEnd.of(problem) if settings.treats_prompt_as_code(problem) else None
 

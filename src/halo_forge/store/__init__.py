@@ -2,7 +2,7 @@
 
 For the result ``x.json`` a run keeps these files:
 
-- ``x.run.json``: the run's identity, which is the settings that determine its samples. Written first.
+- ``x.run.json``: the run's identity, which is the settings that determine its samples (`record`). Written first.
 - ``x.pending.jsonl``: what the result will cover, for readers of an unfinished run. Removed at the end.
 - ``x.generated.jsonl``: generated texts, so that no token is paid for twice. Removed at the end.
 - ``x.steps.jsonl``: the steps of an agent's unfinished episodes, for the same reason. Removed at the end.

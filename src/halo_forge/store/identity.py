@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
@@ -17,15 +17,13 @@ from halo_forge._util.truncate import excerpt
 from halo_forge.errors import StoreError
 from halo_forge.store.files import RunFiles, has_content, store_errors
 from halo_forge.store.lines import Times, decode_line
+from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject
 
 _MAX_DIFFERENCES_SHOWN = 12
 _MAX_VALUE_CHARS = 80
 _EMPTY_RESULT_START = b'{\n  "total": 0,'
 _ABSENT = object()
-
-EARLIER_TIMES = "earlier_times"
-"""An identity key that is not a setting: the time that samples took before a higher limit continued them."""
 
 Reconcile = Callable[[RunFiles, JSONObject, JSONObject], JSONObject]
 """Called as ``(files, stored, requested)``; returns the run's new identity, or raises `StoreError` if runs differ."""
@@ -58,16 +56,13 @@ def _counts_nothing(result: Path) -> bool:
         return file.read(len(_EMPTY_RESULT_START)) == _EMPTY_RESULT_START
 
 
-def earlier_times(identity: JSONObject) -> list[Times]:
+def earlier_times(run: RunRecord) -> list[Times]:
     """The times that samples took before they were continued. They count for the run, but no sample records them."""
-    return [Times(**times) for times in identity.get(EARLIER_TIMES, ())]
+    return [Times(**times) for times in run.earlier_times]
 
 
-def with_earlier_times(identity: JSONObject, times: Iterable[Times]) -> JSONObject:
-    """The identity with `times` as its `earlier_times`. Without any, it lacks the key."""
-    settings = {name: value for name, value in identity.items() if name != EARLIER_TIMES}
-    stored = list(map(asdict, times))
-    return {**settings, EARLIER_TIMES: stored} if stored else settings
+def with_earlier_times(run: RunRecord, times: Iterable[Times]) -> RunRecord:
+    return replace(run, earlier_times=tuple(map(asdict, times)))
 
 
 def require_equal(files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
@@ -141,8 +136,13 @@ def _json_equal(a: Any, b: Any) -> bool:
     return bool(a == b)
 
 
-def started_run(files: RunFiles) -> JSONObject:
-    """The identity of the stored run; empty if there is none, or if it ended before its first sample."""
+def stored_record(files: RunFiles) -> RunRecord:
+    """The record of the stored run; empty if there is none. Raises `StoreError` if it is damaged."""
+    return RunRecord.of(read_identity(files) or None)
+
+
+def started_run(files: RunFiles) -> RunRecord:
+    """Like `stored_record`, but also empty if the run ended before its first sample."""
     with store_errors(files.result):
-        stored = read_identity(files)
-        return stored if stored and files_with_work(files) else {}
+        stored = stored_record(files)
+        return stored if stored and files_with_work(files) else RunRecord()

@@ -20,9 +20,10 @@ from halo_forge.store.lines import (
     encode_generated,
     intact_lines,
 )
+from halo_forge.store.record import RunRecord
 from halo_forge.store.resume import peek
 from halo_forge.store.steps import StepLog
-from halo_forge.types import Feedback, JSONObject, Sample, SampleKey
+from halo_forge.types import Feedback, Sample, SampleKey
 from halo_forge.types.verdict import MAX_TRIES
 
 SampleFilter = Callable[[Sample], bool]
@@ -40,16 +41,14 @@ def stored_samples(files: RunFiles, is_selected: SampleFilter) -> Iterator[Gener
         yield from (line for line in intact_lines(path, decode_generated) if is_selected(line.sample))
 
 
-def reopen(files: RunFiles, identity: JSONObject, is_selected: SampleFilter) -> list[Times]:
+def reopen(files: RunFiles, run: RunRecord, is_selected: SampleFilter) -> list[Times]:
     """Remove the selected samples from each try of a locked run. Returns the known times of the first tries."""
     times: dict[SampleKey, Times] = {}
     with closing(StepLog(files.steps, is_finished=lambda key: False)) as log:
         for stored in stored_samples(files, is_selected):
             sample = stored.sample
             if sample.episode is not None and sample.key not in times:
-                log.restore(
-                    sample.key, identity["problems"]["hashes"][sample.problem_id], sample.episode.finished_steps
-                )
+                log.restore(sample.key, run.problems.hashes[sample.problem_id], sample.episode.finished_steps)
             times.setdefault(sample.key, stored.times)
     for try_files in files.of_all_tries():
         _remove(try_files, {stored.sample.key for stored in stored_samples(try_files, is_selected)})

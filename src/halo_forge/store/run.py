@@ -37,6 +37,7 @@ from halo_forge.store.lines import (
     read_samples_file,
 )
 from halo_forge.store.pending import PendingResult
+from halo_forge.store.record import RunRecord
 from halo_forge.store.reopening import (
     SampleFilter,
     StartOf,
@@ -71,6 +72,7 @@ class RunStore(Closeable):
     Attributes:
         files: the run's paths.
         identity: the identity as stored on disk.
+        record: the same, as fields.
         session: number of this session: one above the highest session that left a sample.
         judged_keys, waiting_keys: the judged and the waiting samples. These are the store's own sets: do not keep or
             change them.
@@ -83,7 +85,8 @@ class RunStore(Closeable):
         """Set up the store of a run that is already locked and read. Callers use `open`, which does both."""
         self.files = files
         self.identity = identity
-        for times in earlier_times(identity):
+        self.record = RunRecord.of(identity)
+        for times in earlier_times(self.record):
             progress.advance_session(times)
         self.session = progress.session
         self.endings = progress.endings
@@ -148,14 +151,14 @@ class RunStore(Closeable):
             locks.callback(disk.unlock, disk.lock(files.run))
             resumed = None if fresh else resumed_identity(files, requested, reconcile)
             disk.remove_temporary(files)
-            identity = requested if resumed is None else resumed
+            run = RunRecord.of(requested if resumed is None else resumed)
             if resumed is None:
                 back_up_run(files)
             elif not has_texts(files):  # they were deleted, so what belongs to them must not pass to the new ones
                 if files.tries.exists() or files.result in files_with_work(files):
                     disk.back_up(files, [files.tries, files.result])
                 disk.remove(files.hardware)
-                identity = with_earlier_times(identity, ())
+                run = with_earlier_times(run, ())
 
             if continues is not None and any(stored_samples(files, continues)):
                 disk.back_up(files, [files.result], copied=[files.samples])  # before `rejudge` moves the samples away
@@ -165,17 +168,18 @@ class RunStore(Closeable):
                 for try_files in (*files.of_all_tries(), files):
                     requeue_judged(try_files)
                     rename_waiting(try_files, renamed or {})
-                identity = with_earlier_times(identity, map(Times.without_judging, earlier_times(identity)))
+                run = with_earlier_times(run, map(Times.without_judging, earlier_times(run)))
             if start_of is not None:
                 keep_cut(files, start_of)
             if continues is not None:  # after a crash, these samples just end again
-                times = reopen(files, identity, continues)
-                identity = with_earlier_times(identity, [*earlier_times(identity), *times])
+                times = reopen(files, run, continues)
+                run = with_earlier_times(run, [*earlier_times(run), *times])
+            identity = run.to_json()
             if resumed is None or identity != read_identity(files):  # an ordinary resume writes nothing
                 disk.atomic_write(files.run, [encode_document(identity)], locks=locks)
 
             if retry_refused:
-                reopen(files, identity, lambda sample: is_refused(sample) and (scope is None or scope.has(sample.key)))
+                reopen(files, run, lambda sample: is_refused(sample) and (scope is None or scope.has(sample.key)))
             remove_orphaned_tries(files)
             return cls(files, locks, identity, resume(files, on_verdict or (lambda *_: None)))
 
@@ -208,6 +212,12 @@ class RunStore(Closeable):
         with self._writing():
             disk.atomic_write(self.files.run, [encode_document(identity)], locks=self._locks)
             self.identity = identity
+            self.record = RunRecord.of(identity)
+
+    def update_record(self, record: RunRecord) -> None:
+        """Like `update_identity`. An unchanged record is not written."""
+        if record != self.record:
+            self.update_identity(record.to_json())
 
     def ensure_writable(self) -> None:
         """Check that results can be stored, before the work starts."""

@@ -26,7 +26,7 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
     if in_process := sum(problem.shares_process for problem in kept):
         hint = "--allow-in-process hides this warning"
         what = f"{in_process} of {pluralise(len(kept), 'problem is', 'problems are')}"
-        listener(Note(f"warning: {what} {used} although {why}; {hint}"))
+        listener(Note.warning(f"{what} {used} although {why}; {hint}"))
     return kept
 
 
@@ -35,7 +35,7 @@ def warn_of_passes_in_process(problems: Sequence[Problem], listener: Listener) -
     if count := sum(problem.in_process is None and runs_in_process(problem) for problem in problems):
         why = "need the answer's process, where a pass can be forged"
         hint = "--allow-in-process hides this"
-        listener(Note(f"warning: the tests of {count} of {pluralise(len(problems), 'problem')} {why}; {hint}"))
+        listener(Note.warning(f"the tests of {count} of {pluralise(len(problems), 'problem')} {why}; {hint}"))
 
 
 def _is_needlessly_in_process(problem: Problem) -> bool:

@@ -22,6 +22,7 @@ from halo_forge.store.lines import decode_as, encode_document
 from halo_forge.training.enums import DEFAULT_LAYERS, Layers
 from halo_forge.training.micro_batches import MemoryLimits
 from halo_forge.types import JSONObject
+from halo_forge.types.events import as_warning
 
 DEFAULT_STEPS = 30
 SEED_LIMIT = 2**32  # the training libraries accept only seeds below this
@@ -136,8 +137,8 @@ class TrainSettings:
         steps, steps_per_pass = self.total_steps(examples), self.pass_steps(examples)
         if steps < MIN_STEPS:
             enough_epochs = math.ceil(MIN_STEPS / steps_per_pass)
-            return (
-                f"WARNING: --epochs {self.epochs:g} is {pluralise(steps, 'step')}, and fewer than {MIN_STEPS} hardly "
+            return as_warning(
+                f"--epochs {self.epochs:g} is {pluralise(steps, 'step')}, and fewer than {MIN_STEPS} hardly "
                 f"change a model; --epochs {enough_epochs} would be enough"
             )
         if self.exact_steps is None and steps >= self.epochs * steps_per_pass + 1:

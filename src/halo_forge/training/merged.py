@@ -11,10 +11,10 @@ from pathlib import Path
 
 from halo_forge.models.directories import MODEL_FILE, resolve
 from halo_forge.store.files import store_errors
+from halo_forge.store.record import RunRecord
 from halo_forge.training import done_marker
 from halo_forge.training.job import FINAL_MODEL
 from halo_forge.training.plan import CyclePaths
-from halo_forge.types import JSONObject
 
 
 def has_merged_weights(paths: CyclePaths) -> bool:
@@ -22,10 +22,10 @@ def has_merged_weights(paths: CyclePaths) -> bool:
     return os.path.isfile(paths.final_model / MODEL_FILE)
 
 
-def was_dropped_since(run: JSONObject, final_model: Path) -> bool:
+def was_dropped_since(run: RunRecord, final_model: Path) -> bool:
     """Whether the stored `run` has sampled merged weights that are now replaced by their adapter."""
     is_adapter = not os.path.isfile(final_model / MODEL_FILE) and final_model.is_dir()
-    return is_adapter and run["model"].get("sha256") != resolve(final_model).sha256()
+    return is_adapter and run.model.sha256 != resolve(final_model).sha256()
 
 
 def drop_merged_weights(paths: CyclePaths) -> None:

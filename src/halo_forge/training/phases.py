@@ -22,6 +22,7 @@ from halo_forge.errors import (
     JudgedDifferently,
     ModelError,
     PhaseFailed,
+    PhaseNeedsNewRun,
     RunKilled,
     TrainingError,
     pluralise,
@@ -42,14 +43,14 @@ from halo_forge.results.hardware.session import Session, encode_session
 from halo_forge.results.schema import ProblemCount, Result, TryCount
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import TaskProcess
-from halo_forge.runs.identity import FORMAT, stored_hashes
 from halo_forge.runs.learned import learned_at, record_learned
 from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.spec import ChatTestSpec, PhaseSpec, RunSpec, TrainingRunSpec
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import read_identity, started_run
+from halo_forge.store.identity import started_run, stored_record
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import set_aside
+from halo_forge.store.record import RunRecord
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
 from halo_forge.training.job import (
@@ -344,9 +345,9 @@ class PhaseRunner:
         settings.update(prompts=prompts, only=ids, seed=seed, temperature=sampling.temperature)
         settings["stop_after_code"] = for_training and self.plan.stop_after_code
         if model == self.plan.base:  # a run that was started before keeps its name
-            settings["model_name"] = started["model"]["name"] if started else self.base_name
+            settings["model_name"] = started.model.name if started else self.base_name
         elif started and self.as_gguf is None and was_dropped_since(started, model):
-            settings["fresh"], started = True, {}
+            settings["fresh"], started = True, RunRecord()
         if not started and self._has_fallen_back():
             settings.setdefault("engine", _FALLBACK_ENGINE)
         settings["model"] = as_model_name(self.process.switch_to(model, self.as_gguf))
@@ -354,8 +355,8 @@ class PhaseRunner:
 
     def _has_fallen_back(self) -> bool:
         """Whether no faster engine ran the base model. Later phases then don't try one, and don't repeat why."""
-        identities = (read_identity(RunFiles.of(result)) for result in self.paths.base_results(self.plan))
-        return any(identity["model"].get("engine") == _FALLBACK_ENGINE for identity in identities if identity)
+        runs = (stored_record(RunFiles.of(result)) for result in self.paths.base_results(self.plan))
+        return any(run.model.engine == _FALLBACK_ENGINE for run in runs)
 
     def sample_teacher(
         self, teacher: Teacher, style: PromptStyle, ids: Path, output: Path, rounds: Rounds | None
@@ -389,8 +390,7 @@ class PhaseRunner:
         return is_complete(output) and _has_current_ids(output) and not self._needs_rejudging(output)
 
     def _needs_rejudging(self, output: Path) -> bool:
-        identity = read_identity(RunFiles.of(output))
-        return self.rejudges_earlier and identity is not None and identity.get("format") != FORMAT
+        return self.rejudges_earlier and stored_record(RunFiles.of(output)).has_other_format
 
     def _execute(
         self, settings: JSONObject, samples: int, output: Path, rounds: Rounds | None, *, for_training: bool
@@ -400,8 +400,9 @@ class PhaseRunner:
         if rejudge := self._needs_rejudging(output):  # otherwise the phase would look complete if it is interrupted
             files.atomic_write(phase_record(output), [encode_line({"samples": 0, "outdated": True})])
         settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
+        settings["whole_completions"] = self.plan.is_of_earlier_release  # its baseline had them
         spec_class = TrainingRunSpec if for_training and not self.allow_in_process else PhaseSpec
-        stored_style = started_run(RunFiles.of(output)).get("model", {}).get("prompt_style")  # a started run keeps it
+        stored_style = started_run(RunFiles.of(output)).model.prompt_style  # a started run keeps it
         if self.plan.settings.max_tries > 1 and not for_training and stored_style != PromptStyle.COMPLETION:
             spec_class = ChatTestSpec
         spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
@@ -427,7 +428,7 @@ class PhaseRunner:
             raise PhaseFailed(f"{spec.output} is not complete ({advice})")
 
         judged = {name for name, count in (result.problems or {}).items() if _is_fully_judged(count, spec)}
-        hashes = stored_hashes(read_identity(RunFiles.of(Path(str(spec.output)))) or {})["hashes"]
+        hashes = stored_record(RunFiles.of(Path(str(spec.output)))).problems.hashes
         left_out = [digest for name, digest in hashes.items() if without_home(name) not in judged]
         records = (record for file in self.paths.root.rglob("*.phase") for record in intact_lines(file, decode_line))
         known = {digest for record in records for digest in record.get("problems", ())}
@@ -438,14 +439,16 @@ class PhaseRunner:
 
     def _run(self, spec: RunSpec, rounds: Rounds | None) -> Result:
         """Run `spec` in a child process. Raises `PhaseFailed`, with the reason, if samples are missing."""
-        output, reason = Path(str(spec.output)), ""
+        output = Path(str(spec.output))
+        failure = PhaseFailed(f"{output} is not complete")
 
         def listener(event: Event) -> None:
-            nonlocal reason
+            nonlocal failure
             if isinstance(event, Note) and not self.cancel.is_set():  # only the training knows whether it stops
                 event = replace(event, text=event.text.removesuffix(f"; {HOW_TO_RESUME}"))
-            if isinstance(event, Note) and event.kind is NoteKind.STOPPED_EARLY:
-                reason = f": {event.text.removeprefix(STOPPED_EARLY_NOTE)}"
+            if isinstance(event, Note) and event.kind in (NoteKind.STOPPED_EARLY, NoteKind.NEEDS_NEW_RUN):
+                error = PhaseNeedsNewRun if event.kind is NoteKind.NEEDS_NEW_RUN else PhaseFailed
+                failure = error(f"{output} is not complete: {event.text.removeprefix(STOPPED_EARLY_NOTE)}")
             else:
                 self.listener(event)
 
@@ -454,7 +457,7 @@ class PhaseRunner:
         except RunKilled as killed:
             raise PhaseFailed(f"{output} is not complete: {killed}") from killed
         if result.total_missing:
-            raise PhaseFailed(f"{output} is not complete{reason}")
+            raise failure
         return result
 
 

@@ -6,40 +6,32 @@ Limits: an agent's configuration is identified by its path, so it must not be ch
 
 from __future__ import annotations
 
-import json
 import os
 import time
-from collections.abc import Container, Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from pathlib import Path
 
 from halo_forge.errors import StoreError
 from halo_forge.models.directories import Checkpoint, has_whole_weights, model_directory
-from halo_forge.models.registry import without_device_options
-from halo_forge.results.token_limits import limit_of
-from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.reuse import content_of
-from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles, files
-from halo_forge.store.identity import differences, files_with_work, join_differences, read_identity
+from halo_forge.store.identity import differences, files_with_work, join_differences, stored_record
 from halo_forge.store.lines import decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import Output, set_aside, set_aside_from
 from halo_forge.store.reopening import stored_samples
 from halo_forge.training.defaults import Default, Defaults
 from halo_forge.training.done_marker import NAME as DONE_MARKER
 from halo_forge.training.done_marker import is_complete, lock_directory
-from halo_forge.training.enums import References
 from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.outputs import phase_outputs, raft_outputs, training_outputs
 from halo_forge.training.phases import is_complete as is_phase_complete
 from halo_forge.training.plan import SPLITS, CyclePaths, Plan, RunPaths
+from halo_forge.training.plan_record import PlanRecord, read_plan
 from halo_forge.types import JSONObject
-from halo_forge.version import FIRST_PROMPT_REVISION
 
 _CHANGEABLE_FIELDS = frozenset({"training", "rules", "control", "cycles"})  # until the final test
-_BASE_CONTENT = "base_content"
-_IGNORED_SETTINGS = ("workers", "cluster", "sandbox", "hardware_metrics", "gpus")  # no effect on the outcome
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,16 +48,15 @@ class StoredDefaults:
 
 def stored_defaults(paths: RunPaths) -> StoredDefaults | None:
     """Those of the directory's run; ``None`` if it has no run."""
-    if (stored := _read_plan(paths)) is None:
+    if (stored := read_plan(paths)) is None:
         return None
-    settings = stored.get("settings", {})
     return StoredDefaults(
-        rules_revision=stored.get("revision", 1),
-        prompt_revision=settings.get("prompt_revision", FIRST_PROMPT_REVISION),
-        is_agent=bool(settings.get("agent")),
-        max_tokens=_in_current_format(stored, paths)["settings"].get("max_tokens"),
-        train=frozenset(stored.get("train", ())),
-        derived={name: Default(*pair) for name, pair in stored.get("defaults", {}).items()},
+        rules_revision=stored.revision,
+        prompt_revision=stored.settings.prompt_revision,
+        is_agent=bool(stored.settings.agent),
+        max_tokens=stored.settings.max_tokens,
+        train=frozenset(stored.train),
+        derived={name: Default(*pair) for name, pair in stored.defaults.items()},
     )
 
 
@@ -82,15 +73,15 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), star
     set_aside_from(paths.root, earlier_work)
     sessions = _end_killed_session(paths)
 
-    stored = _read_plan(paths)
-    requested = _identity(plan, stored)
+    stored = read_plan(paths)
+    requested = _record_of(plan, stored)
     if stored is None:
-        files.atomic_write(paths.plan, [encode_document(requested)])
+        files.atomic_write(paths.plan, [encode_document(requested.to_json())])
     elif _check_changes(paths, stored, requested):
         _discard_outdated_work(paths, stored, requested)
-        files.atomic_write(paths.plan, [encode_document(requested)])
+        files.atomic_write(paths.plan, [encode_document(requested.to_json())])
     _discard_orphaned_adapters(paths, plan)
-    _set_aside_outdated_scores(paths, max(plan.cycles, stored["cycles"] if stored else 0))
+    _set_aside_outdated_scores(paths, max(plan.cycles, stored.cycles if stored else 0))
 
     for part in SPLITS:  # after the plan, which identifies them as ours
         files.atomic_write(paths.ids(part), (f"{name}\n".encode() for name in getattr(plan, part)))
@@ -100,52 +91,44 @@ def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), star
 
 def check_resumable(paths: RunPaths, plan: Plan, *, knows_base: bool) -> None:
     """Raise the `StoreError` that `claim` would raise if the directory holds another run. Nothing is written."""
-    if (stored := _read_plan(paths)) is not None:
-        same_base = {key: stored[key] for key in ("base", _BASE_CONTENT) if key in stored}
-        _check_changes(paths, stored, _identity(plan, stored) if knows_base else plan.identity() | same_base)
+    if (stored := read_plan(paths)) is not None:
+        same_base = replace(PlanRecord.of(plan.identity()), base=stored.base, base_content=stored.base_content)
+        _check_changes(paths, stored, _record_of(plan, stored) if knows_base else same_base)
 
 
-def _identity(plan: Plan, stored: JSONObject | None) -> JSONObject:
+def _record_of(plan: Plan, stored: PlanRecord | None) -> PlanRecord:
     """The plan as it is stored. A run that began without a record of its base model's content gets none."""
-    content = content_of(plan.base) if stored is None or _BASE_CONTENT in stored else None
-    return plan.identity() | ({} if content is None else {_BASE_CONTENT: content})
+    content = content_of(plan.base) if stored is None or stored.base_content is not None else None
+    return replace(PlanRecord.of(plan.identity()), base_content=content)
 
 
-def _read_plan(paths: RunPaths) -> JSONObject | None:
-    try:
-        with files.store_errors(paths.root):
-            return dict(json.loads(paths.plan.read_bytes())) if paths.plan.exists() else None
-    except ValueError:
-        raise StoreError(f"{paths.plan} is damaged; choose another --output") from None
-
-
-def _check_changes(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
+def _check_changes(paths: RunPaths, stored: PlanRecord, requested: PlanRecord) -> bool:
     """Raise `StoreError` if the run cannot be resumed with the `requested` plan. Returns whether the plans differ."""
-    old, new = _relevant_settings(_in_current_format(stored, paths)), _relevant_settings(requested)
     changeable = _changeable_fields(paths)
-    if new["cycles"] > old["cycles"]:  # also after the final test, which is then repeated
+    if requested.cycles > stored.cycles:  # also after the final test, which is then repeated
         changeable |= _CHANGEABLE_FIELDS
-    if old["base"] != new["base"] and _has_moved(stored, requested):
+    if os.path.realpath(stored.base) != os.path.realpath(requested.base) and _has_moved(stored, requested):
         changeable |= {"base"}
     if _has_corrected_problems(paths, stored, requested):
         changeable |= {*SPLITS, "hashes"}
-    if new["cycles"] < sum(is_complete(cycle.root) for cycle in paths.cycles(old["cycles"])):
+    if requested.cycles < sum(is_complete(cycle.root) for cycle in paths.cycles(stored.cycles)):
         changeable -= {"cycles"}
 
-    if refused := differences(_without(old, changeable), _without(new, changeable)):
+    old, new = (plan.outcome_settings(without=changeable) for plan in (stored, requested))
+    if refused := differences(old, new):
         advice = "choose another --output, or keep it aside with --fresh"
         raise StoreError(f"{paths.root} holds a run with other settings ({join_differences(refused, 6)}); {advice}")
-    return bool(differences(old, new))
+    return bool(differences(stored.outcome_settings(), requested.outcome_settings()))
 
 
-def _has_moved(stored: JSONObject, requested: JSONObject) -> bool:
+def _has_moved(stored: PlanRecord, requested: PlanRecord) -> bool:
     """Whether the requested base model is the stored one at another path."""
-    if _BASE_CONTENT in stored:
-        return bool(stored[_BASE_CONTENT] == requested.get(_BASE_CONTENT))
+    if stored.base_content is not None:
+        return stored.base_content == requested.base_content
 
     # It was typed as a relative path, and has been moved or copied with its project.
-    base = Path(requested["base"]).resolve()
-    directory, earlier = model_directory(Path(stored["model"])), Path(stored["base"])
+    base = Path(requested.base).resolve()
+    directory, earlier = model_directory(Path(stored.model)), Path(stored.base)
     if directory is None or directory.resolve() != base:
         return False
     return not has_whole_weights(earlier) or Checkpoint(earlier).sha256() == Checkpoint(base).sha256()
@@ -175,17 +158,16 @@ def _has_answers(phase: RunFiles) -> bool:
     return bool(work)
 
 
-def _has_corrected_problems(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> bool:
+def _has_corrected_problems(paths: RunPaths, stored: PlanRecord, requested: PlanRecord) -> bool:
     """Whether an earlier version started the run, and the same problems are now read differently."""
-    if stored["hashes"] == requested["hashes"]:
+    if stored.hashes == requested.hashes:
         return False
-    if "common" in stored:  # those versions also spelled some ids differently
-        return all(len(stored[part]) == len(requested[part]) for part in SPLITS)
+    if stored.has_former_ids:
+        return list(map(len, stored.splits)) == list(map(len, requested.splits))
 
     first_phases = (paths.baseline, paths.cycle(1).samples, paths.cycle(1).dev)  # each may have refused an edited file
-    identities = (read_identity(RunFiles.of(result)) for result in first_phases)
-    is_earlier = any(identity is not None and identity.get("format") != FORMAT for identity in identities)
-    return is_earlier and all(stored[part] == requested[part] for part in SPLITS)
+    is_earlier = any(stored_record(RunFiles.of(result)).has_other_format for result in first_phases)
+    return is_earlier and stored.splits == requested.splits
 
 
 def trained_cycles(paths: RunPaths, plan: Plan) -> list[CyclePaths]:
@@ -240,78 +222,18 @@ def with_outdated_samples(cycles: Iterable[CyclePaths]) -> list[CyclePaths]:
     return [cycle for cycle in orphans if not (is_complete(cycle.root) or is_phase_complete(cycle.samples))]
 
 
-def _discard_outdated_work(paths: RunPaths, stored: JSONObject, requested: JSONObject) -> None:
+def _discard_outdated_work(paths: RunPaths, stored: PlanRecord, requested: PlanRecord) -> None:
     """Make the run repeat the unfinished steps that depend on what has changed."""
-    for training in (*paths.cycles(stored["cycles"]), paths.sham):
+    for training in (*paths.cycles(stored.cycles), paths.sham):
         if not is_complete(training.root):
             training.selection.unlink(missing_ok=True)
-    if requested["cycles"] > stored["cycles"] and _was_tested(paths):
+    if requested.cycles > stored.cycles and _was_tested(paths):
         files.atomic_write(paths.tested_before, [])
         set_aside(paths.summary)
-    if stored.get("teacher") != requested.get("teacher") and not _has_answers(RunFiles.of(paths.cycle(1).samples)):
+    if stored.teacher != requested.teacher and not _has_answers(RunFiles.of(paths.cycle(1).samples)):
         _set_aside_phase(paths.cycle(1).samples)
     if _has_corrected_problems(paths, stored, requested):
         files.atomic_write(paths.corrected, [])
-
-
-def _in_current_format(stored: JSONObject, paths: RunPaths) -> JSONObject:
-    """A stored plan as this version would write it. Up to version 1.2, only an agent's phases show its token limit."""
-    stored = _with_named_settings(stored)
-    first_phases = (
-        read_identity(RunFiles.of(result)) or {} for result in (paths.baseline, paths.base_dev, paths.cycle(1).samples)
-    )
-    limits = next(filter(None, map(limit_of, first_phases)), None)
-    if limits is None or not limits.is_former_default or limits.think_budget is not None:
-        return stored
-    limit = {"max_tokens": limits.max_tokens}
-    return stored | {part: limit | stored[part] for part in ("settings", "teacher") if stored.get(part)}
-
-
-def _with_named_settings(stored: JSONObject) -> JSONObject:
-    """Convert the plan of an early version, which has its settings as command-line arguments under ``common``."""
-    if "common" not in stored:
-        return stored
-    settings: JSONObject = {"engine_option": []}
-    arguments = iter(stored["common"])
-    for argument in arguments:
-        if argument == "--unsafe":
-            settings["unsafe"] = True
-        elif argument == "--engine-option":
-            settings["engine_option"].append(next(arguments, ""))
-        elif argument not in ("--hardware-metrics", "--no-hardware-metrics"):  # these have no value, and no effect
-            settings[argument.removeprefix("--").replace("-", "_")] = next(arguments, "")
-    return {**_without(stored, ("common",)), "settings": json.loads(json.dumps(RunSettings(**settings).given()))}
-
-
-def _relevant_settings(identity: JSONObject) -> JSONObject:
-    """The settings that affect the outcome.
-
-    The micro-batch size does not, so it may be lowered if memory runs out. Neither do the machines and workers that
-    judge, hardware measurement, or how the model and the limit were typed if they mean the same. `TrainSettings.steps`
-    is left out for earlier releases, which stored another value for the same options.
-    """
-    identity = {"revision": 1, "stop_after_code": False} | identity  # earlier releases stored neither
-    identity["continue"] = identity.pop("go_on", False)  # messages use the option's name
-    identity["base"] = os.path.realpath(identity["base"])
-    rules = _without(identity["rules"], ("solved_samples",))  # it follows from the other settings
-    identity["rules"] = {"references": References.NONE} | rules
-    ignored = ("micro_batch", "steps") if identity["revision"] == 1 else ("micro_batch",)
-    training = _without(identity["training"], ignored)
-    defaults = {"prompt_revision": FIRST_PROMPT_REVISION, "tries": 1}
-    settings = defaults | _without_hardware(identity["settings"])
-    if identity.get("teacher"):
-        identity["teacher"] = _without_hardware(identity["teacher"])
-    others = _without(identity, ("model", "limit", "settings", "processes", "defaults"))
-    return {**others, "training": training, **settings}
-
-
-def _without_hardware(settings: JSONObject) -> JSONObject:
-    options = without_device_options(settings.get("engine_option", {}))
-    return _without(settings, (*_IGNORED_SETTINGS, "engine_option")) | ({"engine_option": options} if options else {})
-
-
-def _without(identity: JSONObject, names: Container[str]) -> JSONObject:
-    return {name: value for name, value in identity.items() if name not in names}
 
 
 def _end_killed_session(paths: RunPaths) -> list[JSONObject]:

@@ -259,7 +259,7 @@ def _references(
     if all(problem.is_tree for problem in problems.problems):  # judging would first build their environments
         raise UserError(f"{problems.name} has only projects, whose references cannot be learned; give other --data")
     if (warning := shown_tests_warning(problems.problems)) is not None:
-        listener(Note(warning))
+        listener(Note.warning(warning))
 
     by_id = {problem.id: problem for problem in problems.problems}
     data = Encoded(notes=[f"note: {line}" for line in problems.notes])

@@ -101,7 +101,7 @@ def _passed_and_compiled(result: Result) -> tuple[Counts, Counts]:
 def sampling_figures(path: Path) -> JSONObject:
     """Statistics of the samples of one RAFT cycle or evaluation, such as pass@k and tokens, from its result file."""
     result = _read(path)
-    (passed, compiled), each = _passed_and_compiled(result), result.setting("samples")
+    (passed, compiled), each = _passed_and_compiled(result), result.run_record.samples
     finish_reasons, texts = Counter[str](), set[tuple[str, str]]()
     for judged in read_samples_file(RunFiles.of(path).samples):
         finish_reasons[judged.sample.finish_reason.value] += 1
@@ -127,7 +127,7 @@ def sampling_figures(path: Path) -> JSONObject:
         **_solved_counts(passed),
         "seconds": result.timing.generation_time,
         "hardware": _without_series(result.hardware),
-        "model": result.run["model"],
+        "model": result.run_record.model.to_json(),
         "caveats": [asdict(caveat) for caveat in caveats_of(result)],
     }
     if result.agent is not None:
@@ -137,11 +137,11 @@ def sampling_figures(path: Path) -> JSONObject:
 
 def cycle_figures(path: Path, ks: Sequence[int]) -> JSONObject:
     """`sampling_figures` for a cycle. Its rates are those of the first round, and its totals those of all rounds."""
-    figures, files, run = sampling_figures(path), RunFiles.of(path), _read(path).run
+    figures, files, run = sampling_figures(path), RunFiles.of(path), _read(path).run_record
     figures["caveats"] = [caveat for caveat in figures["caveats"] if caveat["kind"] != "learned"]  # that is intended
     for k in ks:
         figures["pass_at_k"].setdefault(str(k), dict.fromkeys(("value", "low", "high")))
-    judged, first_round = list(read_samples_file(files.samples)), run["samples"]
+    judged, first_round = list(read_samples_file(files.samples)), run.samples or 0
     later_outcomes = Counter(stored.verdict.outcome.value for stored in judged if stored.sample.index >= first_round)
     if not later_outcomes:
         return figures

@@ -6,14 +6,14 @@ The teacher's samples are an ordinary run. `halo_forge.training.examples` rewrit
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from contextlib import AbstractContextManager
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from pathlib import Path
 from typing import Any, get_args
 
-from halo_forge.errors import ModelError, UserError, convert_errors, did_you_mean
+from halo_forge.errors import ModelError, UserError, did_you_mean
 from halo_forge.models.base import ReasoningEffort
 from halo_forge.models.cards import GpuChoice
 from halo_forge.models.registry import ENGINES, TORCH_ENGINES, EngineRequest, check_request
@@ -21,6 +21,7 @@ from halo_forge.runs.fields import several
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import started_run
+from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject, PromptStyle
 
 # The student's values for these would not fit another model, so the teacher starts from the defaults.
@@ -57,9 +58,14 @@ def asked_with(style: PromptStyle) -> str:
     return f"--teacher, asked with the student's {style} prompts{remedy}"
 
 
-def teacher_errors(kind: type[Exception], prefix: str = "") -> AbstractContextManager[None]:
-    """Reword the errors of this kind with `for_teacher`, as ``PREFIX: the message``."""
-    return convert_errors(kind, to=lambda message: kind(for_teacher(message)), prefix=prefix)
+@contextmanager
+def teacher_errors(kind: type[Exception], prefix: str = "") -> Iterator[None]:
+    """Reword the errors of this kind with `for_teacher`, as ``PREFIX: the message``. They keep their types."""
+    try:
+        yield
+    except kind as error:
+        error.args = (for_teacher(f"{prefix}: {error}" if prefix else str(error)),)
+        raise
 
 
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
@@ -129,9 +135,9 @@ class Teacher:
 
     def prompt_style(self, student: PromptStyle, result: Path | None) -> PromptStyle:
         """How to ask the teacher. That of a base model gets its own style, unless its stored `result` has another."""
-        started = {} if result is None else started_run(RunFiles.of(result))
+        started = RunRecord() if result is None else started_run(RunFiles.of(result))
         is_replayed = self.model.startswith("scripted:")  # a file of answers has no style of its own
-        if student is PromptStyle.CHAT or is_replayed or started.get("sampling", {}).get("prompt_style") == student:
+        if student is PromptStyle.CHAT or is_replayed or started.sampling.prompt_style == student:
             return student
         return PromptStyle(self.settings.prompt_style)
 

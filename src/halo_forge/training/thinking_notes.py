@@ -12,6 +12,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.training.conversations import Encoded, Remark, without_empty_thinking
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import thinking
+from halo_forge.types.events import as_warning
 
 _START_TOKENS = 48  # enough for an empty thinking block, even if each character is a token
 
@@ -35,6 +36,6 @@ def data_notes(tokenizer: PromptTokenizer, data: Encoded) -> Iterator[str]:
     with_thinking = sum(thinking.thinks(without_empty_thinking(start)) for start in starts)
     if is_on and (without := len(data.examples) - with_thinking):
         what = f"{pluralise(without, 'example has', 'examples have')} no thinking, so the model learns to skip it"
-        yield f"warning: {what}; --thinking off trains only its answers without thinking"
+        yield as_warning(f"{what}; --thinking off trains only its answers without thinking")
     elif not is_on and (with_thinking or data.remarks[Remark.THINKING]):
-        yield "warning: the answers have thinking, and the model's is switched off; add --thinking on"
+        yield as_warning("the answers have thinking, and the model's is switched off; add --thinking on")

@@ -18,6 +18,7 @@ from halo_forge.types.plan import DryRun
 if TYPE_CHECKING:
     from halo_forge.results.schema import Result
 
+WARNING_LABEL = "WARNING"
 REDRAW_S = 0.2  # how often a `Counted` is repeated if its detail changes by itself
 
 
@@ -28,6 +29,7 @@ class NoteKind(Enum):
     PARTIAL_RUN = auto()
     OLD_VERDICTS = auto()
     STOPPED_EARLY = auto()
+    NEEDS_NEW_RUN = auto()  # it stopped early, and resuming would not help
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +39,15 @@ class Note:
     text: str
     alarming: bool = False
     kind: NoteKind | None = field(default=None, compare=False, repr=False)
+
+    @classmethod
+    def warning(cls, sentence: str) -> Note:
+        return cls(as_warning(sentence), alarming=True)
+
+
+def as_warning(sentence: str) -> str:
+    """A sentence with the label that every warning has."""
+    return f"{WARNING_LABEL}: {sentence}"
 
 
 @dataclass(frozen=True, slots=True)

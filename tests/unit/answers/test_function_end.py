@@ -84,6 +84,7 @@ def test_a_problem_that_needs_more_is_not_cut(monkeypatch: pytest.MonkeyPatch) -
         assert FunctionEnd.of(replace(plain, prompt=start + plain.prompt, tests=tests)).cut("return 1;\n}\n") is None
     assert FunctionEnd.of(replace(plain, tests=None)) is None
     assert function_end(plain, SamplingSettings()) is not None
+    assert function_end(plain, SamplingSettings(whole_completions=True)) is None
     monkeypatch.setenv(WHOLE_COMPLETIONS, "1")
     assert function_end(plain, SamplingSettings()) is None
 

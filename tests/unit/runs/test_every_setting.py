@@ -23,6 +23,7 @@ from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
 from halo_forge.runs.reuse import run_differences
 from halo_forge.runs.spec import JudgingSettings, RunSpec
+from halo_forge.store.record import RunRecord
 from halo_forge.training.spec import RaftSpec
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig
 from halo_forge.version import __version__
@@ -122,7 +123,7 @@ def test_a_setting_of_sampling_is_recorded_resumed_and_compared(name: str) -> No
     specs = [RunSpec(prompts="demo", model="m", **{"max_tokens": 99} | settings) for settings in ({}, changed(name))]
     records = [json.loads(json.dumps(spec.sampling_settings().identity())) for spec in specs]
     runs = [RUN | {"halo_forge": __version__, "sampling": record} for record in records]
-    assert len(run_differences(*runs)) == 1
+    assert len(run_differences(*map(RunRecord.of, runs))) == 1
 
     results = [result(str(number), [(1, 1)], one) for number, one in enumerate(runs)]
     assert bool(setting_differences(results)) == (name != "seed")  # another seed is what a comparison expects

@@ -19,10 +19,11 @@ from halo_forge.problems import load_problems
 from halo_forge.results import load_results
 from halo_forge.runs import publish
 from halo_forge.runs.execute import execute
-from halo_forge.runs.identity import FORMAT, problem_hashes
+from halo_forge.runs.identity import problem_hashes
 from halo_forge.runs.judging import Judging, adapt_to_verifier
 from halo_forge.sandbox.base import Tier
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
+from halo_forge.store.record import FORMAT
 from halo_forge.types import Prices
 from halo_forge.types.events import Done, Event, Finished, Planned, Progress, Waiting
 from halo_forge.version import __version__
@@ -126,7 +127,7 @@ def test_the_result_and_the_identity_record_the_settings() -> None:
         "format": FORMAT,
         "model": model,
         "sandbox": {"tier": settings["sandbox"]["tier"]},
-        "problems": {"name": "p", **problem_hashes(problems), **digests},
+        "problems": problem_hashes(problems).to_json() | digests,
     }
 
 

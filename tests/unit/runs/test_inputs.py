@@ -18,6 +18,7 @@ from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.problems import load_problems
 from halo_forge.runs import inputs
 from halo_forge.runs.inputs import choose_problems, download_model, id_file, load_few_shot, read_ids, trainable
+from halo_forge.store.record import ShardRecord
 from halo_forge.types import Language, Problem
 from halo_forge.types.events import Done, Waiting
 from support.running import Events, problem, refusal, spec, write_lines, write_problems
@@ -47,9 +48,7 @@ def test_problems_are_selected_alike_from_a_file_and_from_rows(as_rows: bool) ->
 def test_a_shard_records_the_set_that_it_is_a_part_of() -> None:
     chosen = choose_problems(spec(shard="2/2", shuffle=3))
     whole = load_problems("p.jsonl", shuffle=3)
-    assert chosen.shard_settings == {
-        "shard": {"number": 2, "count": 2, "prompts": "p.jsonl", "hash": whole.hash, "shuffle": 3}
-    }
+    assert chosen.shard_settings == ShardRecord(number=2, count=2, prompts="p.jsonl", hash=whole.hash, shuffle=3)
     assert (chosen.run_name("org/m"), choose_problems(spec()).run_name("m")) == ("org-m-p-2-of-2", "m-p")
 
 

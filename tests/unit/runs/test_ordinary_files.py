@@ -79,7 +79,7 @@ def test_a_run_that_took_such_a_problem_for_cpp_resumes() -> None:
     problems, stored = load_problems("p.jsonl"), read_json("r.run.json")
     stored["problems"] |= problem_hashes(
         replace(problems, problems=(replace(problems.problems[0], language=Language.CPP),))
-    )
+    ).to_json()
     Path("r.run.json").write_text(json.dumps(stored | {"format": 5}))
 
     result, events = run(samples=2)

@@ -15,10 +15,11 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.runs import identity
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
-from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, stored_settings
+from halo_forge.runs.identity import problem_hashes, prompt_hash, stored_settings
 from halo_forge.runs.resume import Resumption, start_over, started_run, stored_prompt_revision
-from halo_forge.runs.reuse import check_weights, run_differences
+from halo_forge.runs.reuse import ModelChanges, check_weights, run_differences
 from halo_forge.store import RunFiles, RunStore
+from halo_forge.store.record import FORMAT, ModelRecord, ProblemsRecord, RunRecord
 from halo_forge.types import JSONObject, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.events import Note
 from support.comparing import RUN
@@ -48,7 +49,8 @@ def problem_set(*problems: Problem, source: str = "p.jsonl", **fields: Any) -> P
 
 
 def identity_of(problems: ProblemSet, **changes: Any) -> JSONObject:
-    return stored_settings(RUN | {"model": MODEL, "sandbox": {"tier": "strict"}, "samples": 3} | changes, problems)
+    settings = RunRecord.of(RUN | {"model": MODEL, "sandbox": {"tier": "strict"}, "samples": 3} | changes)
+    return stored_settings(settings, problems).to_json()
 
 
 def store_run(stored: JSONObject, name: str = "a") -> None:
@@ -58,7 +60,7 @@ def store_run(stored: JSONObject, name: str = "a") -> None:
 
 def resumed(problems: ProblemSet, changes: JSONObject | None = None, **settings: Any) -> tuple[RunStore, list[str]]:
     events, requested = Events(), identity_of(problems, **changes or {})
-    resumption = Resumption(FILES.result, requested, spec(**settings), problems)
+    resumption = Resumption(FILES.result, RunRecord.of(requested), spec(**settings), problems)
     resumption.check()
     with resumption.open(lambda *_: None, events) as store:
         assert store.identity == read_json("r.run.json")
@@ -203,9 +205,9 @@ def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, i
     stored = identity_of(problem_set(former)) | {"format": 2}
     del stored["problems"]["judged"]
     prompts = {"a": prompt_hash(current if is_recognised else former)}
-    assert earlier_problems(FILES, stored, problem_set(current, source="p.csv"), spec()) == EarlierProblems(
-        {"hashes": {"a": former.hash}, "prompts": prompts, "forms": {"a": "prose"}}, {}, are_corrected=is_recognised
-    )
+    hashes = ProblemsRecord(hashes={"a": former.hash}, prompts=prompts, forms={"a": "prose"})
+    earlier = earlier_problems(FILES, RunRecord.of(stored), problem_set(current, source="p.csv"), spec())
+    assert earlier == EarlierProblems(hashes, {}, are_corrected=is_recognised)
 
 
 @pytest.mark.parametrize(("stored_format", "source"), [(2, "p.jsonl"), (5, "p.jsonl"), (5, "p.csv")])
@@ -240,7 +242,7 @@ def test_only_version_1_0_overlooked_a_suffix_and_the_language_of_code(keys: JSO
     write_lines("p.jsonl", [{"id": "a", **keys}])
     problems, stored = load_problems("p.jsonl"), identity_of(problem_set(replace(CPP, prompt=keys["prompt"])))
     for stored_format in (4, 5):
-        earlier = earlier_problems(FILES, stored | {"format": stored_format}, problems, spec())
+        earlier = earlier_problems(FILES, RunRecord.of(stored | {"format": stored_format}), problems, spec())
         assert earlier is not None
         assert earlier.are_corrected is (stored_format == 4)
 
@@ -259,7 +261,7 @@ def test_only_format_2_took_a_problem_with_the_tests_of_a_data_set_for_cpp(keys:
     write_lines("p.jsonl", [{"id": "a", "prompt": former.prompt, **keys}])
     problems, stored = load_problems("p.jsonl"), identity_of(problem_set(former))
     for stored_format in (2, 3):
-        earlier = earlier_problems(FILES, stored | {"format": stored_format}, problems, spec())
+        earlier = earlier_problems(FILES, RunRecord.of(stored | {"format": stored_format}), problems, spec())
         assert earlier is not None
         assert earlier.are_corrected is (stored_format == 2)
 
@@ -293,7 +295,7 @@ def test_the_first_format_has_one_hash_for_all_problems() -> None:
 
     def earlier(now: ProblemSet, rejudge: bool = False, **described: Any) -> EarlierProblems | None:
         stored = {"problems": {"name": "p", "count": 2, "hash": two.hash} | described}
-        return earlier_problems(FILES, stored, now, spec(rejudge=rejudge))
+        return earlier_problems(FILES, RunRecord.of(stored), now, spec(rejudge=rejudge))
 
     same, corrected = (EarlierProblems(problem_hashes(two), {}, are_corrected=value) for value in (False, True))
     assert earlier(problems) == earlier(two) == earlier(problems.limited(1)) == same
@@ -318,7 +320,7 @@ def store_first_format(problems: ProblemSet) -> None:
 def test_a_run_of_the_first_format_gets_a_hash_for_each_problem_also_from_rows() -> None:
     store_first_format(problems := load_problems("p.jsonl"))
     store, _ = resumed(problems, prompts=read_lines("p.jsonl"))
-    assert store.identity == identity_of(problems) | {"problems": {"name": "p", **problem_hashes(problems)}}
+    assert store.identity == identity_of(problems) | {"problems": problem_hashes(problems).to_json()}
     assert list(store.judged_keys) == [("a", 0)]
 
 
@@ -391,7 +393,7 @@ def test_the_prompts_hash_covers_what_reaches_the_model(change: dict[str, Any], 
     ],
 )
 def test_a_model_is_known_by_its_weights(before: JSONObject, after: JSONObject, differences: list[str]) -> None:
-    assert run_differences(RUN | {"model": MODEL | before}, RUN | {"model": MODEL | after}) == differences
+    assert run_differences(*(RunRecord.of(RUN | {"model": MODEL | one}) for one in (before, after))) == differences
 
 
 @pytest.mark.parametrize(
@@ -425,18 +427,18 @@ def test_a_model_is_known_by_its_weights(before: JSONObject, after: JSONObject, 
 def test_only_settings_that_decide_texts_or_verdicts_differ(
     before: JSONObject, after: JSONObject, differences: list[str]
 ) -> None:
-    assert run_differences(RUN | before, RUN | after) == differences
+    assert run_differences(RunRecord.of(RUN | before), RunRecord.of(RUN | after)) == differences
 
 
 def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
     events = Events()
     with RunStore.open(FILES.result, {"model": MODEL, "sandbox": {"tier": "strict"}}) as store:
         identity.add_sandbox(store, "strict", events)
-        assert identity.load_time(store.identity) is None
+        assert store.record.model.load_time is None
         for omitted in (["seed"], ["seed", "top_p"]):
             identity.add_engine_version(store, "2", events)
-            identity.add_to_model(store, {"devices": [{"device": "CPU"}], "load_time": 1.5})
-            identity.add_to_model(store, {"omitted_settings": omitted})
+            identity.add_to_model(store, ModelRecord(devices=({"device": "CPU"},), load_time=1.5))
+            identity.add_to_model(store, ModelRecord(omitted_settings=tuple(omitted)))
             identity.add_sandbox(store, "confined", events)
     added = {"engine_version": "1, then 2", "load_time": 3, "omitted_settings": ["seed", "top_p"]}
     assert read_json("r.run.json") == {
@@ -448,18 +450,17 @@ def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
 
 def test_a_check_of_a_servers_weights_that_is_not_conclusive_is_a_note() -> None:
     now = {"logprobs": [{"x": -0.5}]}
-    assert check_weights(started_run(FILES), now) == ((), None)
+    assert check_weights(started_run(FILES), now) == ModelChanges()
     store_run({"model": MODEL})
-    changes, note = check_weights(started_run(FILES), now)
-    assert note is not None
-    assert (changes, note.alarming) == ((), False)
-    assert "because an earlier version stored the run; if the model has changed, add --fresh" in note.text
+    changes = check_weights(started_run(FILES), now)
+    assert (changes.differences, changes.warning) == ((), None)
+    assert "because an earlier version stored the run; if the model has changed, add --fresh" in changes.unchecked
 
     write_lines("r.run.json", [{"model": {"fingerprint": now}}])
-    assert check_weights(started_run(FILES), now) == ((), None)
+    assert check_weights(started_run(FILES), now) == ModelChanges()
     warning = (
-        "WARNING: the server's model may have changed: its log-probabilities for a test prompt differ by 0.1 on "
+        "the server's model may have changed: its log-probabilities for a test prompt differ by 0.1 on "
         "average; another checkpoint or adapter does that, but so do other hardware, builds and options of the server; "
         "if the model has changed, add --fresh"
     )
-    assert check_weights(started_run(FILES), {"logprobs": [{"x": -0.6}]}) == ((), Note(warning, alarming=True))
+    assert check_weights(started_run(FILES), {"logprobs": [{"x": -0.6}]}) == ModelChanges(warning=warning)

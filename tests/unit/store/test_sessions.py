@@ -138,7 +138,7 @@ def test_a_continued_episode_keeps_its_steps_and_its_times(files: RunFiles) -> N
     with continued(2) as store:
         assert (list(store.judged_keys), list(store.waiting_keys)) == ([("p", 1)], [("p", 3)])
         judged = replace(TIMES, generation_session=0, judging_session=0)
-        assert earlier_times(store.identity) == [judged, replace(MADE, generation_session=0)]
+        assert earlier_times(store.record) == [judged, replace(MADE, generation_session=0)]
     log = StepLog(files.steps, lambda key: False)
     assert [log.earlier(PROBLEM, index) for index in range(3)] == [(FIRST, SECOND), (), (FIRST, SECOND)]
     assert len(files.steps.read_bytes().splitlines()) == 4
@@ -148,7 +148,7 @@ def test_a_continued_episode_keeps_its_steps_and_its_times(files: RunFiles) -> N
         judge(store, episode(0, Ending.STEP_LIMIT))
     assert not Path(f"{files.samples}.old-2").exists()
     with continued(4) as store:
-        assert (len(earlier_times(store.identity)), store.session) == (3, 2)
+        assert (len(earlier_times(store.record)), store.session) == (3, 2)
 
 
 def test_a_run_that_is_continued_and_judged_again_keeps_its_old_result_with_its_samples(files: RunFiles) -> None:
@@ -164,9 +164,9 @@ def test_judging_again_drops_the_earlier_judging_times_of_continued_episodes(fil
     with RunStore.open(files.result, IDENTITY) as store:
         judge(store, episode(0, Ending.STEP_LIMIT))
     with RunStore.open(files.result, IDENTITY, continues=at_limit) as store:
-        before = phase_spans(earlier_times(store.identity))
+        before = phase_spans(earlier_times(store.record))
     with RunStore.open(files.result, {}, reconcile=lambda _, stored, __: stored, rejudge=True) as store:
-        after = phase_spans(earlier_times(store.identity))
+        after = phase_spans(earlier_times(store.record))
     assert (before.judging_s, after.judging_s, after.generation) == (1.25, None, before.generation)
 
 
@@ -313,7 +313,7 @@ def test_the_times_of_deleted_episodes_do_not_count_for_new_ones(files: RunFiles
     RunStore.open(files.result, IDENTITY, continues=at_limit).close()
     files.steps.unlink()
     with RunStore.open(files.result, {}, reconcile=lambda _, stored, __: stored) as store:
-        assert earlier_times(store.identity) == []
+        assert earlier_times(store.record) == []
 
 
 def test_finishing_removes_the_steps_that_a_kill_has_left_of_finished_episodes(files: RunFiles) -> None:

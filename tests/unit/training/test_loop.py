@@ -21,12 +21,12 @@ from halo_forge.errors import PhaseFailed, StoreError, TrainingError
 from halo_forge.models.directories import short_name
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
-from halo_forge.runs.identity import FORMAT
 from halo_forge.runs.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.spec import PhaseSpec, RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_document, encode_judged
 from halo_forge.store.ownership import declare
+from halo_forge.store.record import FORMAT
 from halo_forge.training import merged, phases
 from halo_forge.training.conversations import Encoded
 from halo_forge.training.done_marker import NAME

@@ -9,11 +9,15 @@ A protocol sets defaults. The result lists the settings that the user overrode (
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from halo_forge.errors import UserError
 from halo_forge.types import JSONObject, Language, Limits, Problem, PromptStyle, Sample, SampleForm
+
+if TYPE_CHECKING:
+    from halo_forge.store.record import RunRecord
 
 # Any sampling setting that a protocol does not define counts as a deviation from the protocol, except these.
 _NEVER_A_CHANGE = ("top_p", "seed", "prompt_revision", "from_model", "left_to_server")
@@ -98,15 +102,9 @@ class HarnessProtocol:
         """The protocol's name and harness, which a run stores and compares before it is resumed."""
         return {"name": self.name, "harness": self.harness}
 
-    def changes(self, run: JSONObject) -> JSONObject:
-        """The settings of a run that differ from the protocol's, by name.
-
-        Args:
-            run: the settings as in a result's section ``run``. A run on a samples file has no sampling settings.
-        """
-        sampling: Mapping[str, object] = run.get("sampling") or {}
-        if sampling.get("stop") == []:  # it was read from a file
-            sampling = {**sampling, "stop": ()}
+    def changes(self, run: RunRecord) -> JSONObject:
+        """The settings of a run that differ from the protocol's, by name. A file of samples has no sampling."""
+        sampling = {name: () if value == [] else value for name, value in run.sampling.to_json().items()}
         defaults: dict[str, object] = {
             "temperature": self.temperature,
             "top_p": self.top_p,
@@ -116,15 +114,18 @@ class HarnessProtocol:
             "stop": (),
             "think_budget": None,
         }
-        if self.temperature == sampling.get("temperature") == 0:
+        if self.temperature == run.sampling.temperature == 0:
             del defaults["top_p"]  # changes nothing about greedy sampling
         changed = {name: sampling[name] for name in defaults if name in sampling and sampling[name] != defaults[name]}
         extra_settings = (name for name in sampling if name not in (*defaults, *_NEVER_A_CHANGE))
         changed |= {name: sampling[name] for name in extra_settings if sampling[name] is not None}
-        if "samples" in run and run["samples"] != self.samples:
-            changed["samples"] = run["samples"]
-        limits = {"cpu_s": self.limits.cpu_s, "memory_mb": self.limits.memory_mb}
-        return changed | {name: run["limits"][name] for name in limits if run["limits"][name] != limits[name]}
+        if run.samples not in (None, self.samples):
+            changed["samples"] = run.samples
+        if run.limits.cpu_s != self.limits.cpu_s:
+            changed["cpu_s"] = run.limits.cpu_s
+        if run.limits.memory_mb != self.limits.memory_mb:
+            changed["memory_mb"] = run.limits.memory_mb
+        return changed
 
 
 Protocol = HarnessProtocol  # its former name

@@ -27,6 +27,7 @@ from halo_forge.runs.judging import in_language_of, open_judging
 from halo_forge.runs.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
+from halo_forge.types.events import as_warning
 
 _MAX_EXAMPLE_CHARS = 120
 _WEAK_TESTS = {AuditFinding.EMPTY_PASSES, AuditFinding.CONSTANT_PASSES, AuditFinding.MUTANTS_PASS}
@@ -65,7 +66,7 @@ def check_set(options: CheckOptions) -> int:
     _show_counts(audits, problems)
     _show_findings(audits)
     if (warning := shown_tests_warning(problems.problems)) is not None:
-        note(warning)
+        note(as_warning(warning))
     if files is not None:
         out().print(f"ids      {files.ids} (for --only)\ndetails  {files.lines}", soft_wrap=True)
     weak = {audit.id for audit in audits if audit.findings.keys() & _WEAK_TESTS}

@@ -99,7 +99,7 @@ def _check_options(options: ReportOptions) -> None:
 
 def _is_one_run(results: Sequence[Result]) -> bool:
     """Whether this is a single full result of a halo-forge run, and not an imported file with only some scores."""
-    return len(results) == 1 and "verifier" in results[0].run and "outcomes" in results[0].model_fields_set
+    return len(results) == 1 and bool(results[0].run_record.verifier) and "outcomes" in results[0].model_fields_set
 
 
 def _trajectory_outputs(results: Sequence[Result], folder: Path) -> list[_Trajectories]:

@@ -80,8 +80,7 @@ def audit_set(
     """
     problems = judging.problems.problems
     auditor = Auditor(judging.verifier, judging.context.limits, with_mutants=with_mutants)
-    judge_identity = {name: value for name, value in judging.identity().items() if name != "problems"}
-    settings = json.dumps([__version__, JUDGE_REVISION, judge_identity, with_mutants], sort_keys=True)
+    settings = json.dumps([__version__, JUDGE_REVISION, judging.identity(), with_mutants], sort_keys=True)
     with ExitStack() as stack:
         stored_audits: dict[str, ProblemAudit] = {}
         journal = None

@@ -93,8 +93,7 @@ def strengthen_set(
 ) -> list[Strengthened]:
     """Write `records` with their new tests. Raises `Cancelled` if `cancel` is set; finished problems are kept."""
     problems = [problem for problem in judging.problems.problems if problem.id in records]
-    judge = {name: value for name, value in judging.identity().items() if name != "problems"}
-    settings = [__version__, JUDGE_REVISION, judge, strengthener.tests, strengthener.seed]
+    settings = [__version__, JUDGE_REVISION, judging.identity(), strengthener.tests, strengthener.seed]
     keys = {p.id: _digest(json.dumps([settings, verdict_digest(p), answers.get(p.id)]).encode()) for p in problems}
 
     def strengthen(problem: Problem) -> Strengthened:

@@ -177,7 +177,7 @@ class OpenAIEngine:
             polls=True,
             tells_context_later=self._requester.needs_context,
             is_hosted=self._is_hosted,
-            may_exceed_limit=self.settings.limit.is_default and self._requester.format.model.kind.is_generic,
+            may_exceed_limit=self.settings.limit.has_room and self._requester.format.model.kind.is_generic,
             closes_thinking=self._requester.format.model.kind.think_budget is not None,
         )
 

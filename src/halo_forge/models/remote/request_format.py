@@ -112,7 +112,7 @@ def request_body(
     if settings.think_budget is not None and prompt.written is not None:
         settings = replace(settings, think_budget=max(1, settings.think_budget - prompt.written_tokens))
     lowered = max_tokens if max_tokens is not None and max_tokens < settings.max_total_tokens else 0
-    if settings.limit.is_default and lowered >= ANSWER_TOKENS:
+    if settings.limit.has_room and lowered >= ANSWER_TOKENS:
         # The server has a lower cap. Anthropic's budget for thinking has to leave room for the answer within it.
         settings = replace(settings, think_room=max(lowered // 2, lowered - settings.max_tokens))
     values = {

@@ -53,7 +53,7 @@ class RequestLimit:
         self._test = test
         self._search = LimitSearch(sender, request)
         self._wanted = tokens_left(self.prompt, sender.settings, self.fmt.style)
-        self._is_default = sender.settings.of(self.prompt).limit.is_default
+        self._is_default = sender.settings.of(self.prompt).limit.has_room
         self._sent: int | None = None
         self._revision = 0
         self._failures = 0

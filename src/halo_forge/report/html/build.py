@@ -108,9 +108,9 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     has_several_results = len(rows) > 1
     results = {row.result.name: row.result for row in rows}
     names = list(results)
-    problems = rows[0].result.setting("problems", "name")
+    problems = rows[0].result.run_record.problems.name
     title = " and ".join(names[:2]) + (" …" if len(rows) > 2 else "")
-    subject = f"{title} on {problems}" if isinstance(problems, str) else title
+    subject = f"{title} on {problems}" if problems is not None else title
     has_verdict = has_several_results and comparison.gate is None  # a gate's sentences replace the verdict
     has_evidence = has_verdict and len(rows) == 2 and not comparison.unfinished
     missing_data = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
@@ -171,7 +171,7 @@ def _evidence(pair: Pair, sentence: str) -> str:
 
 def _subline(rows: Sequence[Row]) -> Iterator[str]:
     if len({row.total for row in rows}) == 1 and rows[0].total is not None:
-        periods = {format_period(row.result.setting("problems", "dates")) for row in rows}
+        periods = {format_period(row.result.run_record.problems.dates) for row in rows}
         yield pluralise(rows[0].total, "problem") + (periods.pop() if len(periods) == 1 else "")
     samples = [row.samples for row in rows if row.samples is not None]
     if samples:
@@ -179,8 +179,8 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
         yield f"{sum(samples):,} {noun}{'s' * (sum(samples) != 1)}" + (" of all results" if len(samples) > 1 else "")
     if unscored := sum(row.result.unscored for row in rows):
         yield f"{unscored:,} more not judged"
-    verifier = rows[0].result.setting("verifier")
-    if isinstance(verifier, str) and verifier != "auto":
+    verifier = rows[0].result.run_record.verifier
+    if verifier not in (None, "auto"):
         yield f"verifier {verifier}"
 
 
@@ -236,7 +236,7 @@ def page_caveats(compared: Comparison | Leaderboard, results: Mapping[str, Resul
     yield from named_caveat_lines(caveats, compared.named_results)
 
     # Without a sandbox, the programs could have changed their tests, or anything else.
-    if unsafe := ", ".join(name for name, result in results.items() if result.setting("sandbox", "tier") == "unsafe"):
+    if unsafe := ", ".join(name for name, result in results.items() if result.run_record.sandbox.tier == "unsafe"):
         sentence = f"{unsafe}: NO SANDBOX was used; these programs ran with their user's own rights"
         yield CaveatLine(Severity.FAULT, sentence)
 

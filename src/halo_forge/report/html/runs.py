@@ -75,11 +75,10 @@ def _row(run: ListedRun) -> dict[str, str | Cell]:
     changed = time.strftime("%Y-%m-%d %H:%M", time.localtime(run.changed_at))
     if isinstance(result, RaftRun):
         return {"run": link, "model": result.model, "state": "RAFT", "last change": changed}
-    problems = result.setting("problems", "name")
     return {
         "run": _CHECKBOX.format(printable(run.name)) + link,
         "model": Cell(result.model or "", "as an agent" if result.agent else ""),
-        "problems": Cell(problems if isinstance(problems, str) else "", pluralise(result.total or 0, "problem")),
+        "problems": Cell(result.run_record.problems.name or "", pluralise(result.total or 0, "problem")),
         "state": _state(result),
         "pass@1": _rate(result),
         "last change": changed,

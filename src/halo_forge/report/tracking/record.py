@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -36,7 +37,7 @@ _MAX_SETTING_CHARS = 500  # the result file has the full text
 def record_of(result: Result, run_id: str, path: Path) -> TrackerRecord:
     """The tracker record for the result at `path`."""
     file = path.resolve()
-    run = {key: value for key, value in result.run.items() if key != "k"}  # k only selects the metrics that are shown
+    run = replace(result.run_record, k=None).to_json()  # k only selects the metrics that are shown
     settings, metrics = flat_settings({**run, "judged_by": result.judged_by}), metrics_of(result)
     return TrackerRecord(run_id, path.stem, settings, metrics, step=0, file=str(file), folder=str(file.parent))
 

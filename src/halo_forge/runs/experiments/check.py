@@ -28,6 +28,7 @@ from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.precision import least_precise
 from halo_forge.runs.spec import JudgingSettings, RunSpec
+from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
 from halo_forge.types.plan import DryRun, Precision, RunPlan
@@ -113,7 +114,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     check_outputs(spec, output, chosen)
                     asked = ModelRequest.of(spec, chosen, ignore)
                     asked.check(judging)
-                    digests[title] = _digest(spec, judging, asked.settings()["sampling"])
+                    digests[title] = _digest(spec, judging, asked.settings().sampling.to_json())
                     kept = None if request.kept_result is None else request.kept_result(asked, judging, digests[title])
                     problems = judging.problems if kept is None else _measured(judging.problems, kept)
                     planner = Planner(asked)
@@ -151,7 +152,8 @@ def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
     sampling = {**sampling, "fim_template": spec.fim_template}  # a detected one is known only once the run has started
     problems = [(verdict_digest(p), p.category, p.group, p.difficulty) for p in judging.problems.problems]
-    content = [__version__, JUDGE_REVISION, settings, sampling, judging.identity(), problems, _file_states(spec)]
+    judge = judging.added_to(RunRecord()).to_json()
+    content = [__version__, JUDGE_REVISION, settings, sampling, judge, problems, _file_states(spec)]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
 
 

@@ -127,7 +127,7 @@ def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
             continue  # a model of the suite is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
             result = load_results([file], unfinished=not file.exists()).results[0]
-            source = Path(str(result.setting("model", "source"))).expanduser()
+            source = Path(str(result.run_record.model.source)).expanduser()
             if _is_same_folder(source.parent, run):
                 results.append(result)
     return results

@@ -22,14 +22,12 @@ from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.comparison.limited_episodes import limited_counts, longest_conversation
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, WriteFailed, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.models.messages import as_object
 from halo_forge.problems import ProblemSet
 from halo_forge.results.caveats import caveats_of, is_about_later_tries
 from halo_forge.results.revisions import revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, TokenCount
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.earlier_versions import earlier_problems
-from halo_forge.runs.identity import ASKED, stored_hashes
 from halo_forge.runs.inputs import ChosenProblems, id_file
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.outputs import safe_name, write_file
@@ -39,11 +37,11 @@ from halo_forge.runs.spec import RunSpec, StageSpec
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
-from halo_forge.store.identity import read_identity
+from halo_forge.store.identity import stored_record
 from halo_forge.store.lines import decode_line, intact_lines
-from halo_forge.store.ownership import read_document
+from halo_forge.store.record import RunRecord, ShardRecord
 from halo_forge.store.resume import requeue_judged
-from halo_forge.types import Caveat, JSONObject, Problem
+from halo_forge.types import Caveat, Problem
 from halo_forge.types.episode import LIMIT_ENDINGS
 from halo_forge.types.events import Event, Listener, Note, NoteKind, Progress, ignore
 from halo_forge.version import JUDGE_REVISION
@@ -116,7 +114,7 @@ class SampledModel:
 
     def _has_outdated_verdicts(self, copy: RunFiles) -> bool:
         """Later stages count too, because a resumed decision no longer knows that its run is a copy."""
-        stored = stored_hashes(read_identity(copy) or {})
+        stored = stored_record(copy).problems
         if not all(is_judged_alike(problem, stored) for problem in self.problems):
             return True
         lines = (line for run in (copy, *copy.of_all_tries()) for line in intact_lines(run.samples, decode_line))
@@ -153,34 +151,36 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
     for path in paths:
         with suppress(StoreError, OSError):
             run = RunFiles.of(path)
-            identity = read_identity(run) or {}
-            set_name = str(as_object(identity.get("problems")).get("name"))  # the pattern also matches longer names
+            identity = stored_record(run)
+            set_name = str(identity.problems.name)  # the pattern also matches longer names
             is_of_set = safe_name(set_name) == safe_name(problems.name)
             if is_of_set and run.samples.is_file() and _has_same_prompts(run, identity, spec, problems):
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
 
-def _has_same_prompts(run: RunFiles, identity: JSONObject, spec: RunSpec, problems: ProblemSet) -> bool:
+def _has_same_prompts(run: RunFiles, identity: RunRecord, spec: RunSpec, problems: ProblemSet) -> bool:
     """Resuming a copy checks everything else, but only the prompts of the first look."""
     older = earlier_problems(run, identity, problems, spec)
-    stored = older.hashes if older and older.hashes else stored_hashes(identity)
+    stored = older.hashes if older and older.hashes else identity.problems
     had_tests = {line.get("id") for line in intact_lines(run.problems, decode_line) if line.get("tests")}
 
     asked = {}
-    if ASKED in stored:
-        request = ModelRequest.of(spec, ChosenProblems(problems, problems, shard=None, shard_settings={}), ignore)
+    if stored.asked:
+        request = ModelRequest.of(
+            spec, ChosenProblems(problems, problems, shard=None, shard_settings=ShardRecord()), ignore
+        )
         asked = request.prompt_digests(problems, identity)
     return all(is_asked_alike(problem, asked.get(problem.id), stored, had_tests) for problem in problems.problems)
 
 
 def _name_in_run(result: Path, name: str) -> str:
     """A run's own name for its model, if `name` was made from that name or from its server's URL; else `name`."""
-    with suppress(OSError, ValueError, LookupError, TypeError):
+    with suppress(OSError, StoreError):
         files = RunFiles.of(result)
         url, _, served = (stored_source(files) or "").partition("#")
-        own = str(read_document(files.run)["model"]["name"])  # a server's ignores --model-name
-        if name in map(safe_name, (own, served or own, url, url.removesuffix("/v1"))):
+        own = stored_record(files).model.name  # a server's ignores --model-name
+        if own is not None and name in map(safe_name, (own, served or own, url, url.removesuffix("/v1"))):
             return own
     return name
 
@@ -247,7 +247,7 @@ class StoredResult:
         counts = [(count.n, count.c) for count in problems.values()]
         groups = self.whole.groups_of(problems)
         rate = mean_pass_at_k(counts, 1, groups)
-        run = {key: value for key, value in self.whole.run.items() if key not in ("tries", "feedback")}  # not drawn
+        run = replace(self.whole.run_record, tries=None, feedback=None)  # not drawn
         caveats = [caveat for caveat in caveats_of(self.whole) if not is_about_later_tries(caveat)]
         if sum(n for n, _ in counts) < self.whole.samples.total:
             caveats = list(map(self._about_whole, caveats))
@@ -265,7 +265,7 @@ class StoredResult:
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
             problems=problems,
-            run=run | {"samples": samples, "part_of": run.get("part_of", self.whole.path)},
+            run=replace(run, samples=samples, part_of=run.part_of or self.whole.path).to_json(),
             path=str(self.output),
             name=self.name,
         ).with_caveats(caveats)

@@ -35,7 +35,6 @@ from halo_forge.comparison.interim import (
 from halo_forge.comparison.statistics import group_means, score_gaps
 from halo_forge.errors import HOW_TO_RESUME, EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
-from halo_forge.models.messages import as_object
 from halo_forge.models.registry import find_model
 from halo_forge.problems import ProblemSet
 from halo_forge.report.agent_text import is_agent
@@ -49,7 +48,6 @@ from halo_forge.results.revisions import (
     outdated_prompt_revision,
 )
 from halo_forge.results.schema import Result
-from halo_forge.results.token_limits import limit_of
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
@@ -66,6 +64,7 @@ from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
 from halo_forge.store.files import is_special_file
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
+from halo_forge.store.record import LooksRecord, RunRecord
 from halo_forge.types import Problem
 from halo_forge.types.events import Finished, Listener, Note, Planned, ignore, without_events
 from halo_forge.types.plan import DryRun
@@ -124,8 +123,8 @@ def decide(
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(design.ids[: look.problems], look.samples)
             if settings.model_name:  # `side.name` is made safe for files
-                renamed = {**as_object(result.setting("model")), "name": settings.model_name[len(results)]}
-                result = result.model_copy(update={"run": result.run | {"model": renamed}})
+                renamed = replace(result.run_record.model, name=settings.model_name[len(results)])
+                result = result.with_run(replace(result.run_record, model=renamed))
             results.append(_save_with_looks(result, role, question, planned, number))
             _check_complete(result)
         problem_ids = _comparable_problems(results)
@@ -178,7 +177,7 @@ def _checked_plan(design: _Design, listener: Listener, cancel: threading.Event) 
         checked = check_in_child(CheckRequest(specs, last.alpha, dry_run=True), listener, cancel)
     for side in design.sides:
         if isinstance(side, StoredResult):  # each look checks all settings, but those of the judge are known now
-            run = {**side.whole.run, "packages": {}, **checked.judges[sampled[0].name]}
+            run = replace(side.whole.run_record, packages=None).to_json() | checked.judges[sampled[0].name]
             _check_comparable([side.whole, side.whole.model_copy(update={"run": run, "path": "this command"})])
 
     # Only a run knows which problems fit its context, and only the design has the groups of a stored result.
@@ -228,7 +227,7 @@ def _prepare(
             _check_stored_result(entry, spec.for_problems(problem_set.problems))
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
-                listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
+                listener(Note.warning(f"{judged}, so a difference may come from the judge"))
             stored = StoredResult(name, entry, output, seed)
             sides.append(stored)
             problems = stored.shared_problems(problems)
@@ -264,11 +263,15 @@ def _declare_files(sides: Sequence[Contender], folder: Path, page: Output | None
     for side in sides:
         if isinstance(side, StoredResult):
             reads.append(side.whole.path)
-            writes.append(Output(side.output, lambda path: "part_of" in read_document(path)["run"]))
+            writes.append(Output(side.output, _is_part_of_result))
         else:
             reads += side.spec.inputs
             writes += run_outputs(Path(str(side.spec.output)))
     declare(reads=reads, writes=[*writes, page])
+
+
+def _is_part_of_result(path: Path) -> bool:
+    return RunRecord.of_result(read_document(path)).part_of is not None
 
 
 def _prompt_revision(entries: Sequence[_Entry], outputs: Sequence[Path], spec: RunSpec, listener: Listener) -> int:
@@ -276,7 +279,7 @@ def _prompt_revision(entries: Sequence[_Entry], outputs: Sequence[Path], spec: R
     if spec.prompt_revision is not None:
         return spec.prompt_revision
     resumed_revision = None if spec.fresh else stored_prompt_revision(outputs)
-    result_revisions = (outdated_prompt_revision(entry.run) for entry in entries if isinstance(entry, Result))
+    result_revisions = (outdated_prompt_revision(entry.run_record) for entry in entries if isinstance(entry, Result))
     stored_revision = resumed_revision or next(result_revisions, None) or spec.newest_prompt_revision
     revision = min(stored_revision, spec.newest_prompt_revision)  # a newer halo-forge may have stored an unknown one
     if revision != spec.newest_prompt_revision:
@@ -360,21 +363,25 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
         raise EngineError(f"no decision: {path} lacks samples; finish its run, or give its model")
     if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
-    if "sampling" in result.run and other.is_agent != is_agent(result):
+    run = result.run_record
+    if run.sampling and other.is_agent != is_agent(result):
         reason = "single answers; give --no-agent and no agent option" if other.is_agent else "an agent; give --agent"
         raise UserError(f"{path} was measured with {reason}")
-    limits, tokens = limit_of(result.run), other.sampling_settings().max_tokens
-    if limits is None or callable(other.model) or limits.max_tokens == tokens:
+
+    stored_tokens = run.sampling.max_tokens
+    tokens = other.sampling_settings().max_tokens
+    if stored_tokens is None or callable(other.model) or stored_tokens == tokens:
         return
-    is_default = limits.is_former_default or limits.is_default
-    if other.is_agent or not is_default or tokens < limits.max_tokens:  # a default is no reason to cut the other model
-        advice = "leave --max-tokens out" if limits.is_default else f"give --max-tokens {limits.max_tokens}"
+    # A default is no reason to cut the other model.
+    if other.is_agent or run.max_tokens_origin == "chosen" or tokens < stored_tokens:
+        is_default = run.max_tokens_origin == "default"
+        advice = "leave --max-tokens out" if is_default else f"give --max-tokens {stored_tokens}"
         raise UserError(f"{path} was measured with another token limit; {advice}")
 
 
 def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
     """Apply the limit of `_check_complete` to the `problems` of a stored result, whose parts hide unjudged samples."""
-    expected = len(problems) * (result.setting("samples") or 0)  # not known for a file of samples
+    expected = len(problems) * (result.run_record.samples or 0)  # not known for a file of samples
     judged = sum(n for n, _ in sample_counts(result, [without_home(problem.id) for problem in problems]))
     if result.unscored and judged < _MIN_JUDGED_SHARE * expected:
         reason = f"{expected - judged} of {expected} samples of {quote_path(result.path)} have no verdict"
@@ -447,8 +454,8 @@ def _save_with_looks(result: Result, role: str, question: Question, planned: Seq
         "made": number,
         "alpha": planned[number - 1].alpha,
     }
-    result = result.model_copy(update={"run": result.run | {"looks": record}})
-    unknown = {"samples": {"compiled"}} if "part_of" in result.run else None  # only its passes were drawn
+    result = result.with_run(replace(result.run_record, looks=LooksRecord.of(record)))
+    unknown = None if result.run_record.part_of is None else {"samples": {"compiled"}}  # only its passes were drawn
     write_file(Path(result.path), encode_document(result.model_dump(mode="json", exclude=unknown)))
     return result
 

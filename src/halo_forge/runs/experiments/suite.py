@@ -53,6 +53,7 @@ from halo_forge.store.files import is_locked
 from halo_forge.store.identity import started_run
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, head_matches, set_aside
+from halo_forge.store.record import RunRecord
 from halo_forge.types.events import Finished, Listener, Note, Planned, waiting, without_events
 from halo_forge.types.plan import DryRun
 from halo_forge.version import __version__
@@ -154,7 +155,7 @@ def _with_common_prompts(
 
 def _unchecked_server_remark(result: Result) -> str:
     """A hint for a skipped cell. We don't check its server's weights, because users load one model at a time there."""
-    return "; if its server has other weights now, add --fresh" if result.setting("model", "engine") == SERVER else ""
+    return "; if its server has other weights now, add --fresh" if result.run_record.model.engine == SERVER else ""
 
 
 def plan_suite(suite: Suite, listener: Listener, cancel: threading.Event, former: Sequence[Path] = ()) -> DryRun:
@@ -268,7 +269,8 @@ def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_h
 
 def _fits_from_earlier_release(result: Result, request: ModelRequest, judging: Judging) -> bool:
     """Whether another release has finished this cell with a server, which may be gone. Its digest can't be repeated."""
-    is_of_this_version = result.setting("halo_forge") == __version__ and result.verdict_digests is not None
+    run = result.run_record
+    is_of_this_version = run.halo_forge == __version__ and result.verdict_digests is not None
     is_of_this_release = is_of_this_version and not has_other_revision(result)
     if is_of_this_release or (address := request.source.address) is None:  # a local model's run is simply resumed
         return False
@@ -276,16 +278,17 @@ def _fits_from_earlier_release(result: Result, request: ModelRequest, judging: J
         return False
 
     spec, counts = request.spec, result.problems or {}
-    url, _, model = str(result.setting("model", "source")).partition("#")
-    settings = without_home(json.loads(encode_document(request.assumed_settings(result.run, judging))))
+    url, _, model = (run.model.source or "").partition("#")
+    assumed = request.assumed_settings(run, judging).to_json()
+    now = RunRecord.of(without_home(json.loads(encode_document(assumed))))  # as a result would have it
     problems = {problem.hash: problem.group for problem in judging.problems.problems}
     return (
         url.startswith(address.base)
         and address.model in (None, model)
         and {count.hash: count.group for count in counts.values()} == problems
-        and all(result.setting(key) == settings.get(key) for key in ("samples", "tries", "feedback"))
+        and (run.samples, run.tries, run.feedback) == (now.samples, now.tries, now.feedback)
         and spec.prices == (result.cost and result.cost.prices)
-        and not run_differences(result.run, settings)
+        and not run_differences(run, now)
     )
 
 

@@ -145,7 +145,7 @@ def _selected_entry(entries: _Entries, key: str, command_line: Mapping[str, Any]
         paths = {os.path.abspath(str(value).removeprefix(SCRIPTED).removeprefix("@")) for value in (given, entry[key])}
         if not names and len(paths) == 1:
             advice = f"to use them, give --{key} {name!r}"
-            listener(Note(f"warning: the settings of the entry {name!r} are not used; {advice}"))
+            listener(Note.warning(f"the settings of the entry {name!r} are not used; {advice}"))
     return next(iter(names), None)
 
 

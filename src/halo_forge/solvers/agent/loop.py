@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from halo_forge.errors import HostLost, JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.prompting import MESSAGE_TOKENS
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.solvers.agent.replies import step_from_reply
 from halo_forge.solvers.base import AgentSettings
@@ -29,7 +30,6 @@ from halo_forge.types.episode import LIMIT_ENDINGS, AgentFormat, Call, Ending, E
 
 _log = logging.getLogger(__name__)
 
-_MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
 _MAX_LOST_HOSTS = 3  # give up after this many lost workspaces at one step; its command may be the cause
 # An episode with one of these endings may be continued later, so it keeps the server's opaque fields (`Step.echo`).
 _RESUMABLE_ENDINGS = (Ending.REFUSED, *LIMIT_ENDINGS)
@@ -170,7 +170,7 @@ class _Player:
             return False
         if Anomaly.TOKENS_ESTIMATED in (*last.anomalies, *(reply.anomalies or ())):
             return False
-        max_added = (last.n_tokens or 0) + sum(len(str(call.output).encode()) + _MESSAGE_TOKENS for call in last.calls)
+        max_added = (last.n_tokens or 0) + sum(len(str(call.output).encode()) + MESSAGE_TOKENS for call in last.calls)
         return reply.prompt_tokens <= last.prompt_tokens and last.prompt_tokens + max_added > context
 
     def _request(self) -> Request:

@@ -59,7 +59,7 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
         count = write_rows(counted(all_rows), folder, output, listener)
     if longest > _TRL_MAX_LENGTH and not spec.is_of_a_set:
         cut = f"TRL cuts rows at {_TRL_MAX_LENGTH:,} tokens by default, and so may cut off their code"
-        listener(Note(f"warning: {cut}; set max_length=None in its configuration"))
+        listener(Note.warning(f"{cut}; set max_length=None in its configuration"))
     dropped = +dropped  # without the reasons whose count is 0
     return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(dropped), longest)
 
@@ -75,12 +75,12 @@ def _rows_of_results(
         warn_of_passes_in_process(problems, listener)
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
         what = f"{untested} of {pluralise(len(problems), 'problem has', 'problems have')} no tests"
-        listener(Note(f"warning: {what}, so any answer that compiles passes"))
+        listener(Note.warning(f"{what}, so any answer that compiles passes"))
     for result in (source.result for source in sources):
         has_repairs = any(later.passed for later in result.later_tries.values())
         if result.feedback is Feedback.FULL and has_repairs and spec.format != "pairs":
             what = f"{quote_path(result.path)} was made with --feedback full, so its repairs may copy the hidden tests"
-            listener(Note(f"warning: {what}, which a model would learn; run it again with --feedback errors"))
+            listener(Note.warning(f"{what}, which a model would learn; run it again with --feedback errors"))
     with open_index(folder / "samples.sqlite", spec, dropped) as index:
         for source in sources:
             index.add(source, allowed_hashes, cancel)
@@ -93,7 +93,7 @@ def _rows_of_results(
         if index.without_requests:
             what = f"an earlier version stored {pluralise(index.without_requests, 'episode')} of an agent program"
             why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
-            listener(Note(f"warning: {what} without the requests, so {why}"))
+            listener(Note.warning(f"{what} without the requests, so {why}"))
         for problem in problems:
             answers = index.selected(problem)
             if spec.format == "sft":

@@ -252,7 +252,7 @@ def _write_modelfile(
     template = go_template(tokenizer, comparison.added_text)
     if template is None:
         what = "the chat template cannot be written as a Go template, so the Modelfile has no TEMPLATE"
-        listener(Note(f"warning: {what}; Ollama may prompt the model differently unless you add one"))
+        listener(Note.warning(f"{what}; Ollama may prompt the model differently unless you add one"))
     relative_gguf = os.path.join(".", os.path.relpath(gguf.resolve(), path.parent.resolve()))
     content = modelfile(relative_gguf, tokenizer, template).encode()
     if not path.exists():

@@ -24,7 +24,6 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.raft_run import Dropped
-from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.store import JudgedSample, Scope, read_samples_file
 from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.training.episodes import episode_conversations
@@ -86,9 +85,9 @@ class SampleIndex:
 
     def add(self, source: ResultSource, allowed_hashes: Container[str], cancel: threading.Event) -> None:
         """Add all tries of a result's samples. Raises `ResultFileError` if they differ from its counts."""
-        system_prompt = source.result.setting("sampling", "system_prompt")
-        revision = prompt_revision_of(source.result.run) or PROMPT_REVISION
-        style = PromptStyle(source.result.setting("model", "prompt_style") or PromptStyle.AUTO)
+        system_prompt = source.result.run_record.sampling.system_prompt
+        revision = source.result.run_record.sampling.prompt_revision or PROMPT_REVISION
+        style = PromptStyle(source.result.run_record.model.prompt_style or PromptStyle.AUTO)
         prompting = SamplingSettings(system_prompt=system_prompt, prompt_revision=revision, prompt_style=style)
         self._prompting.append(prompting)
         rows = self._rows(source, len(self._prompting) - 1, allowed_hashes, cancel)
@@ -102,7 +101,7 @@ class SampleIndex:
         files = files_of_result(result)
         problems = {problem.id: problem for problem in source.problem_set.problems}
         is_cycle = is_of_a_cycle(result)
-        scope = Scope(problems, result.setting("samples"))
+        scope = Scope(problems, result.run_record.samples)
         counts = result.problems or {}
         verdicts = Counter[str]()  # of first tries, by problem id
         is_resumed = files.pending.exists()  # then newer verdicts may follow those that the result counts

@@ -40,12 +40,11 @@ from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result, verdict_mismatch, with_stored_ids
 from halo_forge.results.find import entries_under
 from halo_forge.results.schema import ProblemCount, Result
-from halo_forge.runs.identity import stored_hashes
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of
 from halo_forge.runs.outputs import safe_name
 from halo_forge.store import read_samples_file
-from halo_forge.store.identity import read_identity
+from halo_forge.store.identity import stored_record
 from halo_forge.store.ownership import declare, read_document
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
@@ -93,7 +92,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         ids = [name for name in result.problems or () if name in chosen]
         if ids:
             _check_verdicts(result, listener)
-            keys = Keys.of(spec.key or result.setting("key"), shares_id=True)
+            keys = Keys.of(spec.key or result.run_record.key, shares_id=True)
             needed = frozenset(ids if spec.prompts is None else chosen)
             read = partial(load_once, selection=Selection(needed=needed, keys=keys))
             sources.append(ResultSource(result, _problems_of(result, ids, read, spec, listener), selected))
@@ -113,7 +112,7 @@ def _check_verdicts(result: Result, listener: Listener) -> None:
     if mismatch.try_number == 1 or mismatch.found >= mismatch.counted:
         raise ResultFileError(f"{quote_path(result.path)} does not match its samples; copy or run it again")
     folder = quote_path(str(files_of_result(result).tries))
-    listener(Note(f"warning: tries that are missing from {folder} are not exported"))
+    listener(Note.warning(f"tries that are missing from {folder} are not exported"))
 
 
 def is_of_a_cycle(result: Result) -> bool:
@@ -129,7 +128,7 @@ def _with_later_rounds(result: Result) -> Result:
     if not (result.unscored and is_of_a_cycle(result)):
         return result
     files = files_of_result(result)
-    hashes = stored_hashes(read_identity(files) or {})["hashes"]
+    hashes = stored_record(files).problems.hashes
     judged = {one.sample.problem_id for one in read_samples_file(files.samples) if one.verdict.score is not None}
     uncounted = {name: ProblemCount.model_construct(n=0, c=0, hash=hashes[name]) for name in hashes if name in judged}
     return result.model_copy(update={"problems": uncounted | dict(result.problems or {})})
@@ -146,15 +145,15 @@ def _check_exportable(result: Result) -> None:
     has_samples = not result.path.endswith(".samples.jsonl") and files_of_result(result).samples.exists()
     if result.problems is None or not has_samples:
         raise ResultFileError(f"{path} is not a result with its samples beside it; give the .json file of a whole run")
-    if result.setting("sampling", "fim_template") is not None:
+    if result.run_record.sampling.fim_template is not None:
         raise UserError(f"data export is not for fill-in-the-middle, which {path} has measured; leave it out")
-    if result.setting("protocol") is not None:
+    if result.run_record.protocol:
         raise UserError(f"{path} was made with --protocol, and a model would learn that harness's prompt; leave it out")
 
 
 def _problems_of(result: Result, ids: list[str], read: _Read, spec: ExportSpec, listener: Listener) -> ProblemSet:
     """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
-    name = str(result.setting("problems", "name"))
+    name = str(result.run_record.problems.name)
     named = list(_candidate_sets(result, name)) if spec.prompts is None else [str(spec.prompts)]
     found = _files_named(name, Path(result.path)) if spec.prompts is None else ()
     failure: UserError | None = None
@@ -172,7 +171,7 @@ def _problems_of(result: Result, ids: list[str], read: _Read, spec: ExportSpec, 
 
 def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) -> ProblemSet:
     path = quote_path(result.path)
-    verifier = str(result.setting("verifier"))
+    verifier = str(result.run_record.verifier)
     with convert_errors(ProblemFileError, to=ProblemFileError, prefix=f"the problems of {path}"):
         problem_set = adapt_to_verifier(in_language_of(verifier, read(prompts).only(ids)), verifier, ignore)
     counts = result.problems or {}
@@ -186,8 +185,8 @@ def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) ->
 
 def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     """What ``--prompts`` may have been for a set of this name."""
-    recorded = os.path.expanduser(str(result.setting("prompts") or ""))  # earlier versions stored only the name
-    is_fetched = result.setting("problems", "revision") is not None  # a missing file must not be sought on the hub
+    recorded = os.path.expanduser(result.run_record.prompts or "")  # earlier versions stored only the name
+    is_fetched = result.run_record.problems.revision is not None  # a missing file must not be sought on the hub
     if recorded and (is_fetched or os.path.isfile(recorded) or os.path.isdir(recorded)):  # a pipe would block
         yield recorded
     if (match := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
@@ -222,7 +221,7 @@ def exportable_problems(
         why = "a model that is trained on them can no longer be measured with them"
         if not spec.allow_test_problems:
             raise UserError(f"{what}, and {why}; export a training set, or add --allow-test-problems")
-        listener(Note(f"WARNING: {what}; {why}", alarming=True))
+        listener(Note.warning(f"{what}; {why}"))
 
     if spec.allow_test_problems:
         return problem_set

@@ -15,7 +15,15 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
-from halo_forge.errors import HOW_TO_RESUME, ModelError, PhaseFailed, UserError, pluralise, quote_path
+from halo_forge.errors import (
+    HOW_TO_RESUME,
+    ModelError,
+    PhaseFailed,
+    PhaseNeedsNewRun,
+    UserError,
+    pluralise,
+    quote_path,
+)
 from halo_forge.models.cards import card_count
 from halo_forge.models.dequantize import dequantize_gguf, unpacked_path
 from halo_forge.models.directories import resolve
@@ -39,7 +47,6 @@ from halo_forge.runs.learned import learned_by
 from halo_forge.runs.opening_notes import kept_revision_note
 from halo_forge.runs.outputs import check_writable, page_output, path_of, safe_name
 from halo_forge.runs.publish import track
-from halo_forge.solvers.prompts import WHOLE_COMPLETIONS
 from halo_forge.store import RunFiles
 from halo_forge.store.files import is_special_file
 from halo_forge.store.ownership import check_movable, declare
@@ -123,11 +130,9 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     source = download_model(find_model(str(spec.model)), listener, cancel)
     refuse_if_locked(_output(spec, source.name))
     setup = _set_up(spec, problems, source, listener, cancel, is_downloaded=True)
-    plan, paths, exporter = setup.plan, setup.paths, setup.exporter
+    paths, exporter = setup.paths, setup.exporter
     if (file := gguf_file(source)) is not None:
         dequantize_gguf(file)
-    if plan.is_of_earlier_release:  # its baseline had whole completions, and the phases inherit this variable
-        os.environ[WHOLE_COMPLETIONS] = "1"
 
     summary = _run_cycles(setup, problems.sets[-1], started_at, listener, cancel)
 
@@ -288,7 +293,7 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
     spec = with_default_agent(spec, problems.parts, stored)
     for name, other in problems.others.items():
         if spec.agent is None and not spec.is_agent and any(problem.needs_agent for problem in other.problems):
-            listener(Note(f"warning: --also-test {name} needs an agent, and gets single answers in this run"))
+            listener(Note.warning(f"--also-test {name} needs an agent, and gets single answers in this run"))
     of_set: JSONObject = {}
     if spec.is_agent:
         reject_leaked_answers(problems.parts, (other.problems for other in problems.others.values()))
@@ -347,9 +352,9 @@ def _run_cycles(
     cycles = Cycles(plan, paths, runner, trainer, train_by_id, tokenizer, merged, references, judged)
     try:
         return run(cycles, resume_count)
+    except PhaseNeedsNewRun:
+        raise
     except PhaseFailed as failed:
-        if "--fresh" in str(failed):  # a run that has to start over can't be resumed
-            raise
         raise PhaseFailed(f"{failed}; {HOW_TO_RESUME}") from failed
     finally:
         runner.process.close()
@@ -391,9 +396,9 @@ def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool = Fals
         without_duplicates(parts, ignore, is_one_set=train_prompts is None)  # refuses a plain mistake before a download
     if untested := sum(p.test_style is TestStyle.COMPILE and p.fault is None for p in parts.train):
         what = f"{untested} of {pluralise(len(parts.train), 'training problem has', 'training problems have')} no tests"
-        listener(Note(f"WARNING: {what}, so answers are only compiled, and any that compiles is learned"))
+        listener(Note.warning(f"{what}, so answers are only compiled, and any that compiles is learned"))
     if (warning := shown_tests_warning(parts.train)) is not None:
-        listener(Note(warning))
+        listener(Note.warning(warning))
     if not spec.allow_in_process:
         parts = replace(parts, train=without_forgeable(parts.train, listener, use="train on", used="trained on"))
     return _Problems(tuple(sets), parts, train_prompts, derived=derived)

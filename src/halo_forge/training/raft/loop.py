@@ -31,6 +31,7 @@ from halo_forge.runs.inputs import id_file
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import started_run
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
+from halo_forge.store.record import RunRecord
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker
 from halo_forge.training.continuations import as_continuation
@@ -134,7 +135,7 @@ class Cycles:
 
     @cached_property
     def _only_teacher_chats(self) -> bool:
-        style = started_run(RunFiles.of(self.paths.cycle(1).samples)).get("model", {}).get("prompt_style")
+        style = started_run(RunFiles.of(self.paths.cycle(1).samples)).model.prompt_style
         return style == PromptStyle.CHAT and self.load_tokenizer().style is PromptStyle.COMPLETION
 
     def _broken_by_rewriting(self, candidates: Sequence[TrainingCandidate]) -> Collection[tuple[str, int]]:
@@ -263,7 +264,7 @@ class Cycles:
 
     def _unbiased_candidates(self) -> list[TrainingCandidate]:
         """The first round of cycle 1. Later rounds and tries depend on verdicts, which the sham must not know."""
-        each = json.loads(self.paths.cycle(1).samples.read_bytes())["run"]["samples"]
+        each = RunRecord.of_result(json.loads(self.paths.cycle(1).samples.read_bytes())).samples or 0
         return [c for c in self.candidates(1) if c.sample.index < each and not c.history]
 
     def parent(self, number: int) -> Path:

@@ -71,6 +71,7 @@ from halo_forge.training.trainer.layers import with_new_adapter
 from halo_forge.training.trainer.ranks import ALONE, Ranks
 from halo_forge.training.trainer.sft_trainer import Batching, MicroBatchTrainer
 from halo_forge.training.trainer.speed import measure_speeds
+from halo_forge.types.events import as_warning
 
 _TRIAL_LEARNING_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
 _MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
@@ -105,7 +106,7 @@ class LoraTrainer:
             )
         self.device = choose_device()
         if self.device == "cpu" and (warning := torch_on_cpu_warning("training")) is not None:
-            report_progress(note=f"WARNING: {warning}")
+            report_progress(note=as_warning(warning))
 
         self.settings = replace(job.settings, seed=job.settings.seed % SEED_LIMIT)
         transformers.set_seed(self.settings.seed)
@@ -195,7 +196,7 @@ class LoraTrainer:
             self._check_enough_fit()
         if self._left_out:
             total = len(self.examples) + len(self._left_out)
-            self._report_progress(note=f"WARNING: {left_out_warning(self._left_out, total)}")
+            self._report_progress(note=as_warning(left_out_warning(self._left_out, total)))
         if not self.job.trial and (note := settings.length_note(len(self.examples))) is not None:
             self._report_progress(note=note)
         trainer.train(resume_from_checkpoint=resumed)

@@ -21,6 +21,7 @@ from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.solvers.prompts import completion_text, stop_sequences
 from halo_forge.solvers.single import SingleTurn
+from halo_forge.store.record import RunRecord
 from halo_forge.types import Language, Problem, PromptStyle, Sample, SampleForm
 from support.serving import Act, Body, answer, serving
 
@@ -143,11 +144,11 @@ def test_what_the_user_chose_differently_is_named() -> None:
         "limits": {"cpu_s": 9.0, "memory_mb": 4096},
         "samples": 1,
     }
-    assert EVALPLUS.changes(run) == {"max_tokens": 256, "cpu_s": 9.0}
+    assert EVALPLUS.changes(RunRecord.of(run)) == {"max_tokens": 256, "cpu_s": 9.0}
     run["sampling"] |= {"top_k": 20, "thinking": False}
-    assert EVALPLUS.changes(run) == {"max_tokens": 256, "cpu_s": 9.0, "top_k": 20, "thinking": False}
+    assert EVALPLUS.changes(RunRecord.of(run)) == {"max_tokens": 256, "cpu_s": 9.0, "top_k": 20, "thinking": False}
     del run["sampling"]
-    assert EVALPLUS.changes(run) == {"cpu_s": 9.0}
+    assert EVALPLUS.changes(RunRecord.of(run)) == {"cpu_s": 9.0}
 
 
 def test_settings_without_a_protocol_have_the_identity_that_they_always_had() -> None:

@@ -11,18 +11,21 @@ import pytest
 from halo_forge.models.vllm import child
 from halo_forge.models.vllm.worker import EXTENSION
 from halo_forge.results.summary import hardware_notes
+from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject
 
 
 def test_the_note_has_the_size_of_the_weights() -> None:
-    (note,) = hardware_notes({"model": {"engine": "vllm", "devices": [{"device": "cuda", "weights_gb": 2.5}]}})
+    (note,) = hardware_notes(
+        RunRecord.of({"model": {"engine": "vllm", "devices": [{"device": "cuda", "weights_gb": 2.5}]}})
+    )
     assert note.startswith("vLLM reserves memory")
     assert note.endswith("2.50 GB for the weights")
 
 
 @pytest.mark.parametrize("model", [{"engine": "transformers"}, {"engine_version": "server: vLLM", "remote": True}])
 def test_there_is_no_note_if_nothing_is_reserved_here(model: JSONObject) -> None:
-    assert hardware_notes({"model": model}) == []
+    assert hardware_notes(RunRecord.of({"model": model})) == []
 
 
 @pytest.mark.parametrize(("runner", "weights_gb"), [({"model_memory_usage": 2**30}, 2.0), ({}, None)])

@@ -87,7 +87,7 @@ def test_another_spelling_of_an_entrys_file_keeps_its_run_and_gets_a_warning() -
     for model in ("scripted:sub/a.jsonl", "a", "scripted:b.jsonl"):
         read.one_run({"model": model}, events)
     assert "seed" not in read.one_run({"model": "scripted:./sub/a.jsonl"}, events)
-    assert events.notes == ["warning: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
+    assert events.notes == ["WARNING: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
 
 
 def test_one_run_of_a_suite() -> None:
@@ -342,4 +342,4 @@ def test_a_model_may_be_named_like_a_runs_record() -> None:
 
 def test_another_spelling_of_a_list_of_servers_gets_a_warning() -> None:
     suite('[models]\na = "@./hosts.txt"').one_run({"model": "@hosts.txt"}, events := Events())
-    assert events.notes == ["warning: the settings of the entry 'a' are not used; to use them, give --model 'a'"]
+    assert events.notes == ["WARNING: the settings of the entry 'a' are not used; to use them, give --model 'a'"]

@@ -66,7 +66,7 @@ def recheck_tasks(
     if failing := list(_failing_task_ids(folder, factory, listener)):
         listed = ", ".join(failing[:_MAX_LISTED_TASKS]) + (", …" if len(failing) > _MAX_LISTED_TASKS else "")
         what = f"the real change of {pluralise(len(failing), 'task')} no longer passes ({listed})"
-        listener(Note(f"warning: {what}; they stay in the set, but get no verdict with these packages"))
+        listener(Note.warning(f"{what}; they stay in the set, but get no verdict with these packages"))
 
 
 def _failing_task_ids(folder: SetFolder, factory: ProjectFactory, listener: Listener) -> Iterator[str]:

@@ -92,4 +92,4 @@ class RunnerChooser:
 
     def _warn_if_failed(self, factory: ProjectFactory) -> None:
         if (error := self._errors.get(factory)) is not None:
-            self._listener(Note(f"warning: {not_run_note(factory.suites.runner, self._head.own, error)}"))
+            self._listener(Note.warning(not_run_note(factory.suites.runner, self._head.own, error)))

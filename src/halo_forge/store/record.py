@@ -1,0 +1,287 @@
+"""`RunRecord`: the settings of a run, as ``x.run.json`` and the ``run`` section of a result have them.
+
+Code reads them only through these fields, which have the names of their keys. docs/reference/results.md defines them.
+A setting that is only stored and compared, such as ``top_p``, needs no field. `halo_forge.store.sections` has the rules
+of reading and writing, and `halo_forge.store.migrations` converts the records of earlier releases.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+from typing import Literal, Self
+
+from halo_forge.store import migrations
+from halo_forge.store.sections import KEEPS_KEY, Section
+from halo_forge.types import JSONObject, PromptStyle
+
+FORMAT = 6  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
+
+LimitOrigin = Literal["default", "former_default", "chosen"]
+"""A run that version 1.2 has started keeps that version's default. An option, a protocol or the set may choose."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ModelRecord(Section):
+    """The model. The first fields are those of `halo_forge.models.base.ModelInfo`."""
+
+    name: str | None = None
+    source: str | None = None
+    engine: str | None = None
+    engine_version: str | None = None
+    sha256: str | None = None
+    config_sha256: str | None = None
+    deterministic: bool | None = None
+    size_bytes: int | None = None
+    stages: tuple[str, ...] = ()
+    runs_as: tuple[str, ...] | None = None
+
+    prompt_style: str | None = None
+    thinking: bool | None = field(default=None, metadata=KEEPS_KEY)
+    fingerprint: JSONObject | None = None  # of a server's weights
+    model_name_or_path: str | None = None  # as SWE-bench's predictions name the model
+
+    # What the sessions of the run have found out.
+    omitted_settings: tuple[str, ...] = ()  # a server has refused them
+    devices: tuple[JSONObject, ...] = ()  # each is a `halo_forge.models.base.Placement`
+    load_time: float | None = None
+    weights_warning: str | None = None  # why a server's model may have changed
+    lacks_template: bool | None = None  # whether a server refused chat prompts, and got completion prompts instead
+    cannot_continue: bool | None = None  # whether a server is unable to finish the cut answers
+    remote: bool = False
+
+    @property
+    def is_function(self) -> bool:
+        return self.engine == "function"
+
+    @property
+    def weights_gb(self) -> float | None:
+        """The most GPU memory that an engine has reported for the weights."""
+        return max(filter(None, (device.get("weights_gb") for device in self.devices)), default=None)
+
+    def with_findings(self, other: ModelRecord) -> Self:
+        """This model, with what another session or shard has found out about it."""
+        return replace(
+            self,
+            omitted_settings=tuple(dict.fromkeys((*self.omitted_settings, *other.omitted_settings))),
+            devices=(*self.devices, *(device for device in other.devices if device not in self.devices)),
+            load_time=(self.load_time or 0.0) + (other.load_time or 0.0) or None,
+            weights_warning=other.weights_warning or self.weights_warning,
+            deterministic=False if other.deterministic is False else self.deterministic,
+            lacks_template=other.lacks_template or self.lacks_template,
+            remote=other.remote or self.remote,
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class AgentRecord(Section):
+    """See `halo_forge.solvers.base.AgentSettings`."""
+
+    format: str | None = None
+    max_steps: int | None = field(default=None, metadata=KEEPS_KEY)
+    prompts: str | None = None
+    max_cost: float | None = field(default=None, metadata=KEEPS_KEY)
+    prices: JSONObject | None = field(default=None, metadata=KEEPS_KEY)
+    program: str | None = None
+    program_version: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class FewShotRecord(Section):
+    name: str | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class SamplingRecord(Section):
+    """See `halo_forge.models.base.SamplingSettings`. A setting that was left to the model is ``None``."""
+
+    temperature: float | None = None
+    top_k: int | None = None
+    repetition_penalty: float | None = None
+    from_model: tuple[str, ...] = ()
+    left_to_server: tuple[str, ...] = ()
+    request_fields: JSONObject | None = None
+
+    max_tokens: int | None = None
+    think_budget: int | None = None
+    think_room: int | None = None
+    stop_after_code: bool | None = None
+
+    prompt_revision: int | None = None
+    prompt_style: str | None = None
+    system_prompt: str | None = None
+    thinking: bool | None = None
+    reasoning_effort: str | None = None
+    fim_template: str | None = None
+    few_shot: FewShotRecord = field(default_factory=FewShotRecord)
+    agent: AgentRecord = field(default_factory=AgentRecord)
+
+    _upgraded = staticmethod(migrations.upgraded_sampling)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ProblemsRecord(Section):
+    """The problems. A result describes the set, and ``x.run.json`` has hashes by problem id."""
+
+    name: str | None = None
+    count: int | None = None
+    hash: str | None = None
+    languages: tuple[str, ...] = ()
+    dates: tuple[str, str] | None = None
+    source: str | None = None
+    revision: str | None = None  # only a download has one
+
+    hashes: dict[str, str] = field(default_factory=dict)  # `Problem.hash`
+    prompts: dict[str, str] = field(default_factory=dict)  # `halo_forge.runs.identity.prompt_hash`
+    forms: dict[str, str] = field(default_factory=dict)  # "code" or "prose"
+    asked: dict[str, str] = field(default_factory=dict)  # see `halo_forge.runs.digests`
+    judged: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SamplesFileRecord(Section):
+    """The file of samples that ``benchmark score`` judges."""
+
+    name: str | None = None
+    sha256: str | None = None
+    samples: int | None = None
+    problems: str | None = None  # the hash of the set for which `samples` was counted
+
+
+@dataclass(frozen=True, kw_only=True)
+class LimitsRecord(Section):
+    cpu_s: float | None = None
+    memory_mb: float | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class SandboxRecord(Section):
+    tier: str | None = None
+    description: str | None = None
+    also: tuple[str, ...] = ()
+    on_cluster: bool = False  # whether other machines have judged. It stands here because --rejudge resets it too
+
+    @property
+    def tiers(self) -> tuple[str, ...]:
+        """The kinds of sandbox that the sessions of the run have used."""
+        return self.also if self.tier is None else (self.tier, *self.also)
+
+    def with_tiers(self, tiers: Iterable[str]) -> Self:
+        return replace(self, also=tuple(sorted(tier for tier in {*self.also, *tiers} if tier != self.tier)))
+
+
+@dataclass(frozen=True, kw_only=True)
+class ProtocolRecord(Section):
+    name: str | None = None
+    harness: str | None = None
+    changed: JSONObject | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShardRecord(Section):
+    """Which part of a selection of problems a result covers, and how ``benchmark merge`` finds that selection."""
+
+    number: int | None = None
+    count: int | None = None
+    prompts: str | None = None
+    hash: str | None = None
+    shuffle: int | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClusterRecord(Section):
+    """The judged samples and an agent's commands, by machine."""
+
+    machines: dict[str, int] = field(default_factory=dict)
+    commands: dict[str, int] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, kw_only=True)
+class LooksRecord(Section):
+    """The stopping rule of ``benchmark decide``."""
+
+    role: Literal["baseline", "candidate"] | None = None
+    alpha: float | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunRecord(Section):
+    """All that is recorded about a run. Another tool's result may lack any of it."""
+
+    # Where the samples come from.
+    model: ModelRecord = field(default_factory=ModelRecord, metadata=KEEPS_KEY)
+    samples_file: SamplesFileRecord = field(default_factory=SamplesFileRecord)
+    sampling: SamplingRecord = field(default_factory=SamplingRecord)
+    max_tokens_given: bool = False
+    max_tokens_origin: LimitOrigin | None = None
+    prompt_names_step_limit: bool = False
+    protocol: ProtocolRecord = field(default_factory=ProtocolRecord)
+    problems: ProblemsRecord = field(default_factory=ProblemsRecord)
+
+    # How they are judged. `halo_forge.verifiers.config` declares further settings.
+    verifier: str | None = None
+    limits: LimitsRecord = field(default_factory=LimitsRecord)
+    sandbox: SandboxRecord = field(default_factory=SandboxRecord)
+    tools: JSONObject = field(default_factory=dict, metadata=KEEPS_KEY)  # versions by name
+    packages: JSONObject | None = None  # those of --python
+
+    # Only in ``x.run.json``.
+    format: int | None = None
+    earlier_times: tuple[JSONObject, ...] = ()  # see `halo_forge.store.identity.earlier_times`
+
+    # Only in a result.
+    samples: int | None = None  # for each problem
+    tries: int | None = None
+    feedback: str | None = None
+    shard: ShardRecord = field(default_factory=ShardRecord)
+    k: tuple[int, ...] | None = None
+    workers: int | None = None
+    cluster: ClusterRecord = field(default_factory=ClusterRecord)
+    halo_forge: str | None = None  # the version that wrote the result
+    python: str | None = None
+    platform: str | None = None
+    prompts: str | None = None
+    key: dict[str, str] = field(default_factory=dict)
+    options: tuple[str, ...] | None = None
+    part_of: str | None = None  # the result from which ``benchmark decide`` drew the counts
+    looks: LooksRecord = field(default_factory=LooksRecord)
+    official_report: str | None = None  # see `halo_forge.results.swe_bench`
+
+    _upgraded = staticmethod(migrations.upgraded_run)
+
+    @classmethod
+    def of_result(cls, document: object) -> Self:
+        """The record in the JSON of a result, or of a pending one."""
+        return cls.of(document.get("run") if isinstance(document, dict) else None)
+
+    @property
+    def agent(self) -> AgentRecord:
+        return self.sampling.agent
+
+    @property
+    def is_ours(self) -> bool:
+        """Whether halo-forge wrote the result. Only then does the absence of a setting or a caveat mean anything."""
+        return self.halo_forge is not None
+
+    @property
+    def is_generated(self) -> bool:
+        """Whether the run asked a model itself. One that judges another run's samples only repeats its settings."""
+        return bool(self.sampling) and not self.samples_file
+
+    @property
+    def has_sampling_options(self) -> bool:
+        """Whether options control the sampling, which they don't for a file of samples or a Python function."""
+        return self.is_generated and not self.model.is_function
+
+    @property
+    def has_completion_prompts(self) -> bool:
+        """Whether the model continued a text, instead of answering in a chat."""
+        return PromptStyle.COMPLETION in (self.model.prompt_style, self.sampling.prompt_style)
+
+    @property
+    def has_other_format(self) -> bool:
+        """Whether the release that stored the run may have read its problems differently."""
+        return self.format not in (None, FORMAT)
+
+    def with_agent(self, agent: AgentRecord) -> Self:
+        return replace(self, sampling=replace(self.sampling, agent=agent))
