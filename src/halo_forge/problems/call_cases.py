@@ -14,6 +14,7 @@ from halo_forge.problems.code_prompts import parse_python
 
 _CALL = re.compile(r"\s*(?:print\()?(?:Solution\(\)\.)?([A-Za-z_]\w*)\(")
 _ASKS_FOR_FUNCTION = re.compile(r"(?i)\b(?:function|method|class|def|implement|returns?)\b|\b(?:write|define) `?\w+\(")
+_NAMES_STDIN = re.compile(r"(?i)\bstdin\b|standard input|\binput\(\)")
 # Such a program may have to parse calls, as an evaluator of expressions does.
 _ASKS_FOR_PROGRAM = re.compile(
     r"(?im)\b(?:stdin|standard input|a program|(?:first|single|one|each) line)\b|^\W*input\W*$"
@@ -26,7 +27,7 @@ def assertions_of(cases: Sequence[tuple[Any, Any]], prompt: str) -> list[str]:
     for text, expected in cases:
         if (call := _requested_call(text, prompt)) is None:
             return []
-        assertions.append(f"assert {_comparison(call, expected)}")
+        assertions.append(assertion_of(call, expected))
     return assertions if assertions and asks_for_function(prompt) else []
 
 
@@ -41,6 +42,19 @@ def as_assertion(test: str) -> str:
 def asks_for_function(prompt: str) -> bool:
     """Whether a prompt asks for something to call, and not for a program that reads input."""
     return _ASKS_FOR_FUNCTION.search(prompt) is not None and _ASKS_FOR_PROGRAM.search(prompt) is None
+
+
+def reads_input(prompt: str, inputs: Sequence[Any]) -> bool:
+    """Whether a prompt asks to read these inputs and print the result, even if a function is to do that."""
+    if _NAMES_STDIN.search(prompt):
+        return True
+    reads, prints, returns = (re.search(rf"(?i)\b{verb}s?\b(?!\()", prompt) for verb in ("read", "print", "return"))
+    are_lines = all(isinstance(given, str) and given.endswith("\n") for given in inputs)
+    return bool(prints and reads) or (not returns and bool(prints or are_lines))
+
+
+def assertion_of(call: str, expected: Any) -> str:
+    return f"assert {_comparison(call, expected)}"
 
 
 def _requested_call(text: Any, prompt: str) -> str | None:

@@ -32,9 +32,12 @@ _REQUESTED_LANGUAGE = re.compile(  # "a Python 3 program", "in Rust". C and Go m
     rf"|(?:\b{_PROGRAM} (?:in|to)|^In|^Using) (C|Go)(?![\w#+])",
     re.MULTILINE,
 )
-_REQUESTED_UNKNOWN_LANGUAGE = re.compile(  # "Write a Ruby program", "a function in Ruby"
-    rf"\b(?i:write|create|implement) an? ({other_name_pattern()}) (?:{_PROGRAM}|query)\b"
-    rf"|(?:\b(?:{_PROGRAM}|it) in|^In|^Using) ({other_name_pattern()})(?![\w'])",
+_REQUEST = r"\b(?i:write|create|implement|define|complete|solve)"
+_QUERY = r"query(?= (?:that|which|to|for)\b|[.,:])"  # not "a SQL query parser"
+_REQUESTED_UNKNOWN_LANGUAGE = re.compile(  # "Write a Ruby program", "Write a function in Ruby", "In Ruby, write"
+    rf"{_REQUEST} an? ({other_name_pattern()}) (?:{_PROGRAM}\b|{_QUERY})"
+    rf"|{_REQUEST} (?:(?:\w+ ){{1,2}}{_PROGRAM}|it|this) in ({other_name_pattern()})(?![\w'])"
+    rf"|^(?:In|Using) ({other_name_pattern()}),? {_REQUEST}",
     re.MULTILINE,
 )
 _JAVASCRIPT_TESTS = re.compile(  # an import of node's test modules, node's assertions, or a test of jest or mocha
@@ -90,7 +93,7 @@ def requested_unknown_language(prompt: str) -> str | None:
     found = _REQUESTED_UNKNOWN_LANGUAGE.search(prompt[:_MAX_CHARACTERS])
     if found is None or re.search(rf"\b{_NAME}", prompt) or requested_language(prompt) is not None:
         return None
-    return found[1] or found[2]
+    return found[1] or found[2] or found[3]
 
 
 def ends_in_empty_function(prompt: str, language: Language, entry_point: str | None) -> bool:

@@ -26,7 +26,7 @@ from halo_forge.problems import (
     swe_bench,
 )
 from halo_forge.problems.base import Format, read_problem
-from halo_forge.problems.call_cases import as_assertion
+from halo_forge.problems.call_cases import as_assertion, assertions_of, reads_input
 from halo_forge.problems.code_prompts import code_in_message
 from halo_forge.problems.datasets import convert
 from halo_forge.problems.datasets.encodings import holds_tests
@@ -63,10 +63,16 @@ def _has_other_cases(row: JSONObject) -> bool:
     """Whether ``cases`` are for a function, or have other keys than those of a program's input and output."""
     cases = row["cases"]
     if isinstance(cases, str):  # in a spreadsheet
-        return '"args"' in cases
+        return re.search(r'"args"\s*:', cases) is not None and '"stdin"' not in cases
     first = cases[0] if isinstance(cases, list) and cases and isinstance(cases[0], dict) else {}
-    has_values = isinstance(first.get("input"), list | dict) or ("input" in first and "entry_point" in row)
-    return has_values or "args" in first or ("expected" in first and holds_tests(cases))
+    if "args" in first:  # beside an input, they are a command line, which our own format refuses
+        return first.keys().isdisjoint(("stdin", "input"))
+    if isinstance(first.get("input"), list | dict) or ("expected" in first and holds_tests(cases)):
+        return True
+    if "input" not in first or row.get("entry_point") in (None, "", "main"):
+        return False
+    prompt = str(row.get("prompt"))
+    return not (assertions_of([(first["input"], None)], prompt) or reads_input(prompt, [first["input"]]))
 
 
 def _data_set_shape(row: JSONObject) -> Shape | None:

@@ -12,7 +12,6 @@ import pytest
 from halo_forge.errors import StoreError
 from halo_forge.judge.hosts.capacity import PROGRAM_FOOTPRINT, SHELL_FOOTPRINT, EpisodeCapacity, EpisodeFootprint
 from halo_forge.models.base import Capabilities
-from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import episodes, step_limit
 from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.execute import execute
@@ -87,7 +86,7 @@ def test_an_engine_limits_the_episodes_at_once_and_no_episode_is_deterministic(m
     FakeEngine(text="Done.", capabilities=Capabilities(lanes=3, context=50_000)).install(monkeypatch)
     result, events = run(agent_format="text", max_steps=7, system_prompt="You have at most 7 steps.")
     assert (events.plan.episodes, events.plan.prompt_tokens) == (EpisodePlan(3), 4 * 7 * 50_000)
-    assert (result.setting("model", "deterministic"), result.setting(PROMPT_NAMES_STEP_LIMIT)) == (False, True)
+    assert (result.setting("model", "deterministic"), result.setting("prompt_names_step_limit")) == (False, True)
 
 
 def settings_of(**settings: Any) -> tuple[AgentSettings | None, list[str]]:
@@ -240,7 +239,7 @@ def test_only_an_explicit_higher_limit_continues_a_run() -> None:
 
 
 def test_episodes_continue_only_if_that_equals_a_run_with_the_higher_limit() -> None:
-    files, names_limit = RunFiles.of(Path("r.json")), {PROMPT_NAMES_STEP_LIMIT: True}
+    files, names_limit = RunFiles.of(Path("r.json")), {"prompt_names_step_limit": True}
 
     def reason(stored: JSONObject, requested: JSONObject) -> str:
         message = refusal(step_limit.check_continuable, files, stored, requested, kind=StoreError)

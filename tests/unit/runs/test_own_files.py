@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import load_problems
+from halo_forge.problems.code_prompts import requested_unknown_language
 from halo_forge.results.schema import Result
 from support.running import RIGHT, WRONG, passes, problem, refusal, run, write_answers, write_lines
 
@@ -16,6 +17,7 @@ pytestmark = pytest.mark.usefixtures("folder")
 
 ROW = {"n": 3, "meta": {"kind": "x"}, "ask": "Say ok.", "want": "ok", "gold": "echo ok"}
 KEYS = {"id": "meta.kind+n", "prompt": "Bash:\\n{ask}", "expected_output": "want", "language": "bash"}
+OPTIONAL = {"entry_point": "f", "tests": [{"input": [2], "output": 2}, {"input": [2, 3], "output": 6}]}
 
 
 def kinds(result: Result) -> list[str]:
@@ -78,6 +80,12 @@ def test_a_failing_reference_is_announced_only_at_the_first_start() -> None:
             {"head": "def f(a, b):", "io": [{"x": 1, "y": 2, "r": None}]},
             {"entry_point": "head", "cases": "io", "cases.args": "x+y", "cases.expected": "r"},
         ),
+        ("f(s): return len(s)", {"entry_point": "f", "tests": [{"input": "hello", "output": "5"}]}, {}),
+        ("f(s): return s[1:]", {"entry_point": "f", "tests": [{"input": "a5", "output": "5"}]}, {}),
+        ("f(xs): return sum(xs)", {"entry_point": "f", "tests": [{"input": "xs = [1,2]", "output": "3"}]}, {}),
+        ("f(s, k): return s * k", {"entry_point": "f", "tests": [{"input": 's = "a", k = 2', "output": "aa"}]}, {}),
+        ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). An optional argument is a factor."}, {}),
+        ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x, n=int(1)). So f(x) is x."}, {}),
         ("f(): return 1", {"checks": [{"code": "assert f() == 1"}]}, {"tests": "checks.*.code"}),
         ("f(): return 1", {"checks": [{"is": "f() == 1"}]}, {"tests": "checks.*.is"}),
         ("f(): return 1", {"io": [["1", 1], ["f()", 1]]}, {"tests": "assert {io.*.0} == {io.*.1}"}),
@@ -88,6 +96,54 @@ def test_a_functions_tests_are_calls(function: str, row: dict[str, Any], keys: d
     write_lines("p.jsonl", [{"id": "a", "prompt": f"Write a Python function {function.partition(':')[0]}.", **row}])
     write_answers(a=[f"def {function}", "def f(*_): return 0"])
     assert passes(run(key=keys)[0]) == {"a": (2, 1)}
+
+
+@pytest.mark.parametrize(
+    ("prompt", "name", "case"),
+    [
+        ("Implement the function f(), which gets n with input().", "f", {"input": "3", "output": "9"}),
+        ("Implement f(n), which returns n squared. Read n, and print f(n).", "f", {"input": "3", "output": "9"}),
+        ("Given n, print its square.", "f", {"input": "3", "output": 9}),
+        ("Implement the square of n.", "f", {"input": "3\n", "output": "9\n"}),
+        ("Implement the square of n.", "main", {"input": "3", "output": 9}),
+        ("Implement f(n) in C.", "f", {"stdin": "3", "stdout": "9"}),
+    ],
+)
+def test_a_program_keeps_its_standard_input_if_the_row_names_a_function(prompt: str, name: str, case: Any) -> None:
+    write_lines("p.jsonl", [{"prompt": prompt, "function_name": name, "test_cases": [case]}])
+    assert [one.stdin.strip() for one in load_problems("p.jsonl").problems[0].cases] == ["3"]
+
+
+@pytest.mark.parametrize("case", [{"input": "f(1)", "output": "1"}, {"args": [1], "expected": 1}])
+def test_a_problem_with_cases_of_a_function_keeps_its_settings(case: dict[str, Any]) -> None:
+    write_lines("p.jsonl", [{"prompt": "Write f(x).", "entry_point": "f", "cases": [case], "max_tokens": 77}])
+    assert load_problems("p.jsonl").problems[0].sampling.max_tokens == 77
+
+
+def test_the_word_args_in_a_cell_is_no_key() -> None:
+    Path("p.csv").write_text('prompt,max_tokens,cases\nEcho.,77,"[{""input"": ""args"", ""output"": ""args""}]"\n')
+    (read,) = load_problems("p.csv").problems
+    assert (read.cases[0].stdin, read.language.value, read.sampling.max_tokens) == ("args", "cpp", 77)
+
+
+def test_a_command_line_beside_standard_input_is_refused() -> None:
+    write_lines("p.jsonl", [problem("a", cases=[{"args": ["x"], "stdin": "", "expected_output": "x"}])])
+    assert "args" in refusal(run)
+
+
+@pytest.mark.parametrize(
+    ("prompt", "language"),
+    [
+        ("Write a short function in Ruby.", "Ruby"),
+        ("In Perl, write a greeting.", "Perl"),
+        ("Write a SQL query that counts the rows.", "SQL"),
+        ("In SQL, LIKE matches patterns. Write a program that does so.", None),
+        ("Implement a SQL query parser.", None),
+        ("Write a program that works like the chomp function in Perl.", None),
+    ],
+)
+def test_a_language_that_is_only_mentioned_is_not_requested(prompt: str, language: str | None) -> None:
+    assert requested_unknown_language(prompt) == language
 
 
 def test_programs_that_print_nothing_get_a_caveat() -> None:

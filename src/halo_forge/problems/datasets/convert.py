@@ -78,6 +78,8 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     if isinstance(difficulty := first_value(row, shape.difficulty), str | int) and str(difficulty).isprintable():
         keys["difficulty"] = keys["category"] = str(difficulty)
     keys |= {key: row[key] for key in ("category", "concept") if isinstance(row.get(key), str) and row[key].strip()}
+    if row.get("cases") is not None:  # the row is in our own format, and only its cases need converting
+        keys |= {key: value for key in _SAMPLING_KEYS if (value := value_at(row, key)) is not None}
     # A row that ``data export`` wrote already has halo-forge's own keys, so nothing has to be inferred.
     if (exported := ground_truth.exported_fields(row.get("ground_truth") or value_at(row, _VERL_TESTS))) is not None:
         all_keys = keys | {"prompt": statement} | jsonl.with_defaults(exported, defaults or {})

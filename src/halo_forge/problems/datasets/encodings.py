@@ -40,6 +40,7 @@ class RowTests:
         pairs: inputs and expected outputs, unchanged from the row, for a program or for calls of `function`.
         are_calls: whether the row says that the pairs are calls, with or without naming the function.
         are_exact: whether each input is the arguments and each output the result, without a data set's wrapping.
+        are_stdin: whether the inputs are under the key ``stdin``.
         statements: source code such as asserts, one item per test.
         keys: keys of halo-forge's own format, such as ``tests`` for a file of tests, or ``language``.
     """
@@ -48,6 +49,7 @@ class RowTests:
     function: str | None = None
     are_calls: bool = False
     are_exact: bool = False
+    are_stdin: bool = field(default=False, compare=False)
     statements: tuple[str, ...] = ()
     keys: JSONObject = field(default_factory=dict)
 
@@ -138,4 +140,5 @@ def _from_objects(items: list[JSONObject]) -> RowTests:
     if len(is_call_values) > 1 or len(functions) > 1:
         raise Unreadable("call several functions, or mix calls with standard input")
     are_exact = bool(items) and all(item.keys() & _INPUT_KEYS == {"args"} for item in items)
-    return RowTests(tuple(pairs), next(iter(functions), None), are_exact or any(is_call_values), are_exact)
+    are_stdin = all("stdin" in item for item in items)
+    return RowTests(tuple(pairs), next(iter(functions), None), are_exact or any(is_call_values), are_exact, are_stdin)

@@ -6,24 +6,33 @@ function's signature decides, wherever the row shows it. `judging.keys_for_calls
 
 from __future__ import annotations
 
+import ast
 import re
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from halo_forge.problems.call_cases import asks_for_function
+from halo_forge.problems.call_cases import asks_for_function, assertion_of, reads_input
+from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.datasets.encodings import RowTests
 from halo_forge.problems.datasets.unpack import Unreadable, parse_literal
 from halo_forge.types import JSONObject
 
 _FUNCTION_KEYS = ("function_name", "function", "method_name", "entrypoint")
-_BRACKETS = re.compile(r"\[[^][]*\]")
+_BRACKETS = re.compile(r"\[[^][]*\]|\([^()]*\)")
+_PARAMETER_LIST = r"\(((?:[^()]|\([^()]*\))*)\)"  # a default value may be a tuple
+_OPTIONAL_PARAMETER = re.compile(r"(?i)\b(?:optional(?:ly)?|second|more|number of)(?: \S+){0,3} (?:argument|parameter)")
 
 
 def named_function(row: JSONObject, tests: RowTests, statement: str) -> str | None:
     """The function that the row names for its cases. Texts may still be the standard input of a program."""
     name = next((row[key] for key in _FUNCTION_KEYS if isinstance(row.get(key), str) and row[key].isidentifier()), None)
-    return name if tests.are_calls or asks_for_function(statement) or not _may_be_stdin(tests, statement) else None
+    if name is None or tests.are_calls:
+        return name
+    if name == "main" or tests.are_stdin or reads_input(statement, [given for given, _ in tests.pairs]):
+        return None
+    are_texts = all(isinstance(given, str) and isinstance(expected, str) for given, expected in tests.pairs)
+    return name if asks_for_function(statement) or not are_texts else None
 
 
 def with_arguments(tests: RowTests, row: JSONObject) -> RowTests:
@@ -31,12 +40,15 @@ def with_arguments(tests: RowTests, row: JSONObject) -> RowTests:
     parameters = _parameters(str(tests.function), row)
     inputs = [given for given, _ in tests.pairs]
     are_named = all(isinstance(given, dict) and given.keys() == set(parameters[: len(given)]) for given in inputs)
+    arguments: list[Any]
     if are_named and any(inputs):
         arguments = [[given[name] for name in parameters[: len(given)]] for given in inputs]
     elif tests.are_exact:
         arguments = [given if isinstance(given, list) else _unnamed(given) for given in inputs]
+    elif all(_assigned_values(given, parameters) for given in inputs):
+        arguments = ["\n".join(_assigned_values(given, parameters)) for given in inputs]
     elif _are_single_arguments(inputs, parameters, row):
-        return replace(tests, pairs=tuple(([given], expected) for given, expected in tests.pairs), are_exact=True)
+        return _with_single_arguments(tests)
     else:
         return tests
     return replace(tests, pairs=tuple(zip(arguments, (expected for _, expected in tests.pairs), strict=True)))
@@ -46,9 +58,23 @@ def _unnamed(given: Any) -> list[Any]:
     return list(given.values()) if isinstance(given, dict) else [given]
 
 
-def _may_be_stdin(tests: RowTests, statement: str) -> bool:
-    are_texts = all(isinstance(given, str) and isinstance(expected, str) for given, expected in tests.pairs)
-    return are_texts or re.search(r"(?i)\bstdin\b|standard input", statement) is not None
+def _assigned_values(given: Any, parameters: Sequence[str]) -> list[str]:
+    """The source of each value in an input such as ``nums = [1, 2], k = 3``; empty for any other input."""
+    if not (isinstance(given, str) and given.partition("=")[0].strip() in parameters):
+        return []
+    call = f"f({given})"
+    match getattr(parse_python(call), "body", None):
+        case [ast.Expr(ast.Call(args=[], keywords=named))] if [one.arg for one in named] == parameters[: len(named)]:
+            return [str(ast.get_source_segment(call, one.value)).replace("\n", " ") for one in named]
+    return []
+
+
+def _with_single_arguments(tests: RowTests) -> RowTests:
+    are_texts = all(isinstance(part, str) for pair in tests.pairs for part in pair)
+    if are_texts and any(_is_literal(expected) for _, expected in tests.pairs):  # "2" may be a number or a string
+        assertions = (assertion_of(f"{tests.function}({given!r})", expected) for given, expected in tests.pairs)
+        return replace(tests, pairs=(), statements=tuple(assertions))
+    return replace(tests, pairs=tuple(([given], expected) for given, expected in tests.pairs), are_exact=True)
 
 
 def _are_single_arguments(inputs: Sequence[Any], parameters: Sequence[str], row: JSONObject) -> bool:
@@ -57,7 +83,9 @@ def _are_single_arguments(inputs: Sequence[Any], parameters: Sequence[str], row:
     if all(isinstance(given, str) for given in inputs):
         return bool(parameters) and not all(map(_is_literal, inputs))
     if all(isinstance(given, list | tuple) for given in inputs):
-        return bool(parameters) and any(len(given) != 1 for given in inputs)
+        lengths = set(map(len, inputs))
+        has_optional = any(isinstance(text, str) and _OPTIONAL_PARAMETER.search(text) for text in row.values())
+        return bool(parameters) and lengths != {1} and not (has_optional and min(lengths) == 1)
     if all(isinstance(given, dict) for given in inputs):
         return bool(parameters) and any(len(given) != 1 for given in inputs)
     return True
@@ -75,9 +103,8 @@ def _parameters(function: str, row: JSONObject) -> list[str]:
     """The names in a definition of the function, or else in a mention such as ``add(a, b)``; empty if unknown."""
     texts = [value for value in row.values() if isinstance(value, str) and function in value]
     for start in ("def ", ""):
-        for found in (
-            found for text in texts for found in re.findall(rf"\b{start}{re.escape(function)}\(([^()]*)\)", text)
-        ):
+        pattern = rf"\b{start}{re.escape(function)}{_PARAMETER_LIST}"
+        for found in (found for text in texts for found in re.findall(pattern, text)):
             while _BRACKETS.search(found):  # a type such as Dict[str, int] has commas
                 found = _BRACKETS.sub("?", found)
             names = [re.split("[:=]", part)[0].strip() for part in found.split(",") if part.strip() not in ("", "self")]

@@ -61,7 +61,7 @@ def _unless_missing(source: re.Match[str]) -> str:
     if source[1] == _ANSWER:
         return ":"
     path = source[0].split(maxsplit=1)[1]
-    return f"[ ! -e {path} ] || . {path}"
+    return f"! (set +u; [ -e {path} ]) || . {path}"  # the path may name a variable that only its author has set
 
 
 def _join_with_tests(parts: ProgramParts) -> Program:

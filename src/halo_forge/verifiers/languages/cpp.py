@@ -16,7 +16,7 @@ from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 _STANDARD = re.compile(r"c\+\+ ?(20|23)\b", re.I)
 # "Do not use C++20", and "C++20 features are not allowed"
 _BANNED_STANDARD = re.compile(
-    r"(?:(?:\bnot|n['’]t|\bnever) (?:use|rely on)|\b(?:no|not|without|avoid|before))"
+    r"(?:(?:\bnot|n['’]t|\bnever) (?:use|rely on)|\b(?:no|not|without|avoid|(?:from|features|standards?) before))"
     r"(?: (?:using|any|anything|features?|from|of))* c\+\+ ?2[03](?: ?(?:or|and|/) ?c\+\+ ?23)?"
     r"|c\+\+ ?2[03](?: features)? (?:is|are) (?:not (?:allowed|available|supported)|forbidden|unavailable)",
     re.I,
