@@ -52,7 +52,7 @@ def test_a_limit_is_a_part_of_the_question_only_if_the_user_chose_it(halo: Comma
 
     for name in ("thinker.json", "brief.json"):  # as version 1.2 wrote them
         result = halo.json(name)
-        del result["run"]["max_tokens_given"], result["samples"]["cut"]
+        del result["run"]["max_tokens_given"], result["run"]["max_tokens_origin"], result["samples"]["cut"]
         (halo.directory / name).write_text(json.dumps(result))
     assert hf.compare("thinker.json", "brief.json").pairs[0].depends_on_cut
 

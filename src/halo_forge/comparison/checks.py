@@ -290,9 +290,9 @@ def _energy_note(results: Sequence[Result]) -> Iterator[str]:
 def _same_judge(results: Sequence[Result]) -> bool:
     """Whether the results differ only in ``--verifier auto`` against one named verifier, with the same tools."""
     runs = [result.run_record for result in results]
-    named = {run.verifier for run in runs} - {None, "auto"}
+    named = {_as_json(verifier) for verifier in VERIFIER.values(results).values() if verifier != "auto"}
     # A run lists pytest only if one of its problems uses it, so a part of a set may lack it.
-    tools = {frozenset(run.tools) - {"pytest"} for run in runs if run.tools or run.is_ours}
+    tools = {frozenset(run.tools) - {"pytest"} for run in runs if run.lists_tools}
     return len(named) == 1 and len(tools) == 1 and all(tools)  # all have the same set of tools, and it is not empty
 
 

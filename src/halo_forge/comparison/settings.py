@@ -32,7 +32,7 @@ class Setting:
         return {result.path: value for result in results if (value := self.read(result.run_record)) is not UNKNOWN}
 
 
-VERIFIER = Setting("verifier", lambda run: run.verifier or UNKNOWN)
+VERIFIER = Setting("verifier", lambda run: _of_judge("verifier", run))  # another tool may give any value
 SANDBOX = Setting("sandbox", lambda run: run.sandbox.tier or UNKNOWN)
 MAX_TOKENS = Setting("max tokens", lambda run: run.sampling.max_tokens or UNKNOWN)  # a function sets its own
 FEEDBACK = Setting("feedback", lambda run: run.feedback or UNKNOWN)

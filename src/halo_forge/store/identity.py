@@ -138,7 +138,7 @@ def _json_equal(a: Any, b: Any) -> bool:
 
 def stored_record(files: RunFiles) -> RunRecord:
     """The record of the stored run; empty if there is none. Raises `StoreError` if it is damaged."""
-    return RunRecord.of(read_identity(files) or None)
+    return RunRecord.of(read_identity(files))
 
 
 def started_run(files: RunFiles) -> RunRecord:

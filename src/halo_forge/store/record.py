@@ -264,6 +264,10 @@ class RunRecord(Section):
         return self.halo_forge is not None
 
     @property
+    def lists_tools(self) -> bool:
+        return "tools" in self.to_json()
+
+    @property
     def is_generated(self) -> bool:
         """Whether the run asked a model itself. One that judges another run's samples only repeats its settings."""
         return bool(self.sampling) and not self.samples_file

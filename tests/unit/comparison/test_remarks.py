@@ -61,7 +61,7 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
             [REVISIONS],
         ),
         (model(prompt_style="chat"), model(prompt_style="raw"), ["prompts: chat in a.json, raw in b.json"]),
-        (model(prompt_style="chat"), model(prompt_style=["raw"]), ['prompts: chat in a.json, ["raw"] in b.json']),
+        (model(prompt_style="chat"), model(prompt_style=["raw"]), []),
         (model(prompt_style="chat"), {}, []),
         (sampling(prompt_revision=2, agent={"max_steps": 5}), sampling(prompt_revision=3, agent={"max_steps": 5}), []),
         (model(thinking=True), model(thinking=False), [THINKING]),
@@ -97,9 +97,9 @@ FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compa
             ["the agent's program: halo-forge's own in a.json, x in b.json"],
         ),
         (
-            agent(prompts="1f", program={"name": "x", "hash": "1"}),
-            agent(prompts="2e", program={"name": "y", "hash": "2"}),
-            ["""the agent's program: {"name": "x"} in a.json, {"name": "y"} in b.json"""],
+            agent(prompts="1f", program="x"),
+            agent(prompts="2e", program="y"),
+            ["the agent's program: x in a.json, y in b.json"],
         ),
     ],
 )

@@ -32,7 +32,7 @@ def on(model: str, name: str | None, ids: str, path: str = "", **run: Any) -> Re
     [
         ([on("a", "x", "pq"), on("a", "x", "qr")], True),  # they overlap
         ([on("a", "x", "p"), on("a", "x", "q")], False),
-        ([on("a", "x", "p"), on("a", "x", "q", shard=[1, 2])], True),
+        ([on("a", "x", "p"), on("a", "x", "q", shard={"number": 1, "count": 2})], True),
         ([on("a", "x", "p"), on("b", "x", "p"), on("c", "x", "q")], True),
         ([on("a", None, "p"), on("b", None, "p"), on("c", None, "q")], False),
         ([on("a", "x", "pq"), on("a", "y", "qr")], False),

@@ -22,6 +22,7 @@ from halo_forge.results.schema import Result, Unfinished
 from halo_forge.results.summary import Summary, summarize
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.pending import ProblemFacts
+from halo_forge.store.record import RunRecord
 from halo_forge.types import Case, FinishReason, JSONObject, Language, Outcome, Prices, Problem, Sample, Verdict
 
 A, W, C, J = Outcome.ACCEPTED, Outcome.WRONG_ANSWER, Outcome.COMPILE_ERROR, Outcome.JUDGE_ERROR
@@ -265,8 +266,8 @@ def test_pass_at_1_in_place_of_an_undefined_pass_at_k_has_its_usual_interval() -
         console.print(render(result))
         return next(line for line in console.export_text().splitlines() if line.startswith("pass@1")).split()
 
-    without_k_1 = summary.result((5,), RUN, 12)
-    assert line(without_k_1) == line(summary.result((1,), RUN, 12))
+    without_k_1 = summary.result((5,), RunRecord.of(RUN), 12)
+    assert line(without_k_1) == line(summary.result((1,), RunRecord.of(RUN), 12))
     assert "to" not in line(without_k_1.model_copy(update={"unfinished": Unfinished(state="stopped", judged=12)}))
 
 
@@ -276,5 +277,5 @@ def test_the_interval_of_bad_edits_respects_groups() -> None:
     summary = Summary(facts)
     for number, item in enumerate(problems):
         summary.add(item, judged(item.id, 0, Outcome.BAD_EDIT if number < 6 else A))
-    intervals = summary.result([1], RUN, 12).intervals
+    intervals = summary.result([1], RunRecord.of(RUN), 12).intervals
     assert intervals.bad_edit_rate == pytest.approx(intervals.pass_rate)  # each is true of two of the four groups

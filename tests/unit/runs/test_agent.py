@@ -21,6 +21,7 @@ from halo_forge.solvers.program import installation
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store import GeneratedSample, RunFiles, Times
 from halo_forge.store.lines import encode_generated
+from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject, Prices, Sample
 from halo_forge.types.episode import AgentFormat, Ending, Episode
 from halo_forge.types.events import Progress
@@ -227,21 +228,21 @@ def test_episodes_at_once_are_limited_by_the_user_the_engine_and_the_machine(
     assert episodes.plan_episodes(spec(workers=3, **settings), agent, lanes, remaining) == expected
 
 
-def limited(max_steps: object, **agent: object) -> JSONObject:
-    return {"sampling": {"seed": 1, "agent": {"max_steps": max_steps, **agent}}}
+def limited(max_steps: object, **agent: object) -> RunRecord:
+    return RunRecord.of({"sampling": {"seed": 1, "agent": {"max_steps": max_steps, **agent}}})
 
 
 def test_only_an_explicit_higher_limit_continues_a_run() -> None:
     raising = [step_limit.raises_limit(limited(5), spec(max_steps=steps)) for steps in (None, 4, 5, 6)]
     assert raising == [False, False, False, True]
     assert not step_limit.raises_limit(limited(5), spec(max_steps=6, fresh=True))
-    assert not any(step_limit.raises_limit(stored, spec(max_steps=6)) for stored in ({}, limited("5")))
+    assert not any(step_limit.raises_limit(stored, spec(max_steps=6)) for stored in (RunRecord(), limited("5")))
 
 
 def test_episodes_continue_only_if_that_equals_a_run_with_the_higher_limit() -> None:
-    files, names_limit = RunFiles.of(Path("r.json")), {"prompt_names_step_limit": True}
+    files = RunFiles.of(Path("r.json"))
 
-    def reason(stored: JSONObject, requested: JSONObject) -> str:
+    def reason(stored: RunRecord, requested: RunRecord) -> str:
         message = refusal(step_limit.check_continuable, files, stored, requested, kind=StoreError)
         start, end = (
             "r.json cannot continue at --max-steps 9: ",
@@ -256,7 +257,8 @@ def test_episodes_continue_only_if_that_equals_a_run_with_the_higher_limit() -> 
 
     assert reason(limited(5, program="x"), limited(9)) == "an agent program can't continue an episode"
     planned = "its prompts name the step limit, so the model has planned for that one"
-    assert reason(limited(5) | names_limit, limited(9)) == reason(limited(5), limited(9) | names_limit) == planned
+    assert reason(replace(limited(5), prompt_names_step_limit=True), limited(9)) == planned
+    assert reason(limited(5), replace(limited(9), prompt_names_step_limit=True)) == planned
     for ending, keeps_echo in ((Ending.FINISHED, False), (Ending.STEP_LIMIT, True)):
         store_episode(ending, keeps_echo=keeps_echo)
         step_limit.check_continuable(files, limited(5), limited(9))

@@ -108,7 +108,7 @@ def test_thinking_that_uses_up_the_tokens_is_reported_once(answered: int, warned
 
     assert list(warn_on_truncated_thinking(generate, 64, events)) == samples
     assert events.alarms == [
-        f"{warned} samples used up their tokens (at most 64) while thinking, and gave no final answer; "
+        f"WARNING: {warned} samples used up their tokens (at most 64) while thinking, and gave no final answer; "
         f"stop with Ctrl-C, and add --think-budget {advised_budget(64)}"
     ]
 

@@ -9,6 +9,7 @@ import pytest
 from halo_forge._util.cache import file_sha256
 from halo_forge.models.gguf import sha256_of
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
+from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.types import JSONObject, Language
 from support.judging import missing_tools
 from support.running import change_problems, passes, refusal, run, write_answers, write_lines
@@ -19,9 +20,9 @@ def test_the_hash_of_the_first_part_identifies_the_model(tmp_path: Path, hashed_
     parts = [tmp_path / f"m-0000{number}-of-00002.gguf" for number in (1, 2)]
     for part in parts:
         part.write_text(part.name)
-    wanted = {"model": {"sha256": sha256_of(parts[0])}}
-    assert with_earlier_model_hash(wanted, {}, parts[0]) == wanted  # nothing is stored yet
-    stored = {"model": {"sha256": file_sha256(parts[hashed_part])}}
+    wanted = RunRecord(model=ModelRecord(sha256=sha256_of(parts[0])))
+    assert with_earlier_model_hash(wanted, RunRecord(), parts[0]) == wanted  # nothing is stored yet
+    stored = RunRecord(model=ModelRecord(sha256=file_sha256(parts[hashed_part])))
     assert with_earlier_model_hash(wanted, stored, parts[0]) == (stored if is_same_model else wanted)
 
 

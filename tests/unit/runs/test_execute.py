@@ -105,6 +105,7 @@ def test_the_result_and_the_identity_record_the_settings() -> None:
     model |= {"config_sha256": None, "deterministic": True}
     settings = result.run
     shared = {name: settings[name] for name in ("sampling", "verifier", "limits", "compile_flags", "tools")}
+    shared["max_tokens_origin"] = "default"
     assert settings == shared | {
         "model": model | {"name": "mine", "source": "scripted:m", "size_bytes": None},
         "samples": 2,

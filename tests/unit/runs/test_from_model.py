@@ -366,7 +366,7 @@ def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None
         with open_judging(chosen.problems, run_spec, ignore, cancel, dry_run=True) as judging:
             request = ModelRequest.of(run_spec, chosen, ignore)
             request.check(judging)
-            return dict(request.assumed_settings(request.stored_run(), judging)["sampling"])
+            return request.assumed_settings(request.stored_run(), judging).sampling.to_json()
 
     def store(settings: JSONObject) -> None:
         with RunStore.open(Path("r.json"), read_json("r.run.json") | settings, fresh=True) as opened:

@@ -201,7 +201,9 @@ def test_a_run_with_the_former_default_keeps_it_until_an_option_raises_it() -> N
     writer = Writer(prose(600))
     asked(writer, max_tokens=512)
     stored = read_json("r.run.json")
-    del stored["max_tokens_given"]
+    del stored["max_tokens_given"], stored["max_tokens_origin"]
     Path("r.run.json").write_text(json.dumps(stored))
-    assert asked(writer, samples=2).samples.passed == 0
+    kept = asked(writer, samples=2)
+    assert (kept.samples.passed, kept.run["max_tokens_origin"]) == (0, "former_default")
     assert asked(writer, samples=2, think_budget=32_768).samples.passed == 2
+    assert read_json("r.run.json")["max_tokens_origin"] == "chosen"

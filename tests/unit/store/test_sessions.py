@@ -17,6 +17,7 @@ from halo_forge.store.files import is_locked, lock, unlock
 from halo_forge.store.identity import earlier_times
 from halo_forge.store.lines import JudgedLine, decode_judged, decode_line, encode_judged
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
+from halo_forge.store.record import RunRecord
 from halo_forge.store.resume import peek
 from halo_forge.store.steps import StepLog
 from halo_forge.store.tries import read_tries, with_histories
@@ -268,7 +269,7 @@ def test_in_a_scope_the_first_covered_sample_of_a_program_is_no_repeat() -> None
 def test_the_earlier_judging_of_a_continued_episode_counts_but_no_pause_does() -> None:
     span = Times(judging_started_at=0, judged_at=50, judging_session=0)  # as earlier releases stored it
     summary = Summary([], [span, replace(TIMES, generation_session=1, judging_session=1)])
-    timing = summary.result((1,), {"model": {}, "sampling": {}}, 0).timing
+    timing = summary.result((1,), RunRecord(), 0).timing
     assert (timing.verification_time, timing.verification_span) == (1.25, 51.25)
 
 

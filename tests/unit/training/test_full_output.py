@@ -11,7 +11,7 @@ import pytest
 
 from halo_forge.cli.commands.training import FullOptions
 from halo_forge.cli.handlers.training import run_raft
-from halo_forge.errors import PhaseFailed, UserError
+from halo_forge.errors import PhaseFailed, PhaseNeedsNewRun, UserError
 from halo_forge.models.registry import ModelSource
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.runs import fields, publish
@@ -116,7 +116,7 @@ def test_a_run_that_has_to_start_over_is_not_advised_to_resume(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
 ) -> None:
     def fail(*_: object) -> None:
-        raise PhaseFailed("the script has no answer; add one and start over (--fresh)")
+        raise PhaseNeedsNewRun("the script has no answer; add one and start over (--fresh)")
 
     monkeypatch.setattr(execute, "run", fail)
     with pytest.raises(PhaseFailed, match=r"\(--fresh\)$"):

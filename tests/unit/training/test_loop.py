@@ -17,7 +17,7 @@ from unittest.mock import Mock
 import pytest
 from gguf import GGUFWriter
 
-from halo_forge.errors import PhaseFailed, StoreError, TrainingError
+from halo_forge.errors import PhaseFailed, PhaseNeedsNewRun, StoreError, TrainingError
 from halo_forge.models.directories import short_name
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
@@ -36,7 +36,7 @@ from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.outputs import raft_outputs
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
-from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths, Sampling
+from halo_forge.training.plan import ONE_TRY, RULES_REVISION, CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.raft import loop
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.resume import (
@@ -943,13 +943,26 @@ def test_a_teacher_with_tries_that_gave_no_sample_says_why_and_can_be_replaced(
     def execute(_self: object, spec: RunSpec, _rounds: None, listener: Listener, cancel: threading.Event) -> Result:
         result = Result(total=0, pass_at_k={1: None}, missing=1)
         output.write_bytes(encode_document(result.model_dump(mode="json")))
-        listener(Note(f"{STOPPED_EARLY_NOTE}start over (--fresh)", kind=NoteKind.STOPPED_EARLY))
+        listener(Note(f"{STOPPED_EARLY_NOTE}start over (--fresh)", kind=NoteKind.NEEDS_NEW_RUN))
         return result
 
     monkeypatch.setattr(phases.SamplingProcess, "run", execute)
-    with pytest.raises(PhaseFailed, match=r"not complete: start over \(--fresh\)$"):
+    with pytest.raises(PhaseNeedsNewRun, match=r"not complete: start over \(--fresh\)$"):
         runner(PLAN, tmp_path).sample_teacher(teacher, PromptStyle.CHAT, Path("ids"), output, None)
     check_resumable(place, replace(PLAN, teacher=Teacher("big")), knows_base=True)
+
+
+@pytest.mark.parametrize("is_earlier", [False, True])
+def test_only_the_phases_of_an_earlier_release_get_whole_completions(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_earlier: bool
+) -> None:
+    def execute(_self: object, spec: RunSpec, *_: object) -> Result:
+        raise PhaseFailed(f"whole: {spec.sampling_settings().whole_completions}")
+
+    monkeypatch.setattr(phases.SamplingProcess, "run", execute)
+    sampling = runner(replace(PLAN, revision=1 if is_earlier else RULES_REVISION), tmp_path)
+    with pytest.raises(PhaseFailed, match=f"whole: {is_earlier}"):
+        sampling.sample_teacher(Teacher("big"), PromptStyle.CHAT, Path("ids"), tmp_path / "samples.json", None)
 
 
 @pytest.mark.parametrize("error", ["the model is not available", None])
