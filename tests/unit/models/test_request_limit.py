@@ -14,7 +14,7 @@ from halo_forge.types import FinishReason, Language, Problem, Sample
 from support.asking import HASTY, ask
 from support.limited import REFUSALS, Limited, Noisy, task
 from support.running import RIGHT
-from support.serving import Act, Body, Server, error, serving
+from support.serving import Act, Body, Server, delta, error, serving, stream
 
 DEFAULT = {"max_tokens": 4096, "think_room": 32_768}
 MARGIN = 150  # the prompt, the code after the thinking, and the client's margin
@@ -133,6 +133,19 @@ def test_streams_that_always_break_are_paid_for_five_times() -> None:
     with serving(noisy) as server:
         assert all(sample.error for sample in answers(server, list(range(100, 108))))
     assert list(noisy.paid.values()) == [5] * 8
+
+
+def test_a_rate_limit_after_a_streams_opening_event_uses_up_no_paid_attempt() -> None:
+    attempts = itertools.count()
+
+    def throttled_at_first(number: int, body: Body) -> Act:
+        if task(5) in str(body) and next(attempts) < HASTY.max_failed_answers:
+            return stream(delta(role="assistant"), {"error": {"code": 429, "message": "slow down"}})
+        return Limited()(number, body)
+
+    with serving(throttled_at_first) as server:
+        (sample,) = answers(server, [5], max_tokens=200, think_room=None)
+    assert sample.text.endswith(RIGHT)
 
 
 @pytest.mark.parametrize("traits", [Limited(cap=8192), Limited(context=2048), Limited(quota=30_000)], ids=str)

@@ -51,6 +51,7 @@ T_co = TypeVar("T_co", covariant=True)
 _log = logging.getLogger(__name__)
 
 _EVENTS_BEFORE_TOKENS = 8  # a stream may start with a few events, and then be silent during hidden thinking
+_BUSY_STATUSES = (429, 503, 529)
 _FAILURES_BEFORE_WARNING = 3  # failures of one request before a warning is logged
 _OPTIONAL_ATTEMPTS = 4  # for a route that the server may lack, and answer with HTTP 500
 ANTHROPIC_HOST = "api.anthropic.com"
@@ -241,7 +242,8 @@ class ServerClient:
                     watchdog.cancel()
         except (RequestRejected, TransientError) as reported:
             if attempt.is_streaming and reported.status is not None:
-                reported.is_paid = attempt.events > 1  # an error that is a stream's only event has cost nothing
+                # An error that is a stream's only event has cost nothing. A busy server may open the answer first.
+                reported.is_paid = attempt.events > (_EVENTS_BEFORE_TOKENS if reported.status in _BUSY_STATUSES else 1)
             raise
         except connection.ERRORS as error:
             if timeout.expired():
