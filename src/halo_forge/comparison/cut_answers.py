@@ -10,7 +10,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from halo_forge.comparison.limited_episodes import limited_counts, lower_limits, spread_over_failures, unequal_limits
+from halo_forge.comparison.limited_episodes import (
+    is_same_agent,
+    limited_counts,
+    lower_limits,
+    spread_over_failures,
+    unequal_limits,
+)
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.token_limits import limit_of
@@ -60,6 +66,9 @@ def extremes(a: Result, b: Result) -> list[tuple[Result, Result]]:
     """The pair with either result `at_best`, as far as that one has cut answers which the user did not ask for."""
     if chosen_limit([a, b]) is not None and not unequal_limits([a, b]):
         return []
+    if unequal_limits([a, b]) and is_same_agent(a, b):  # the question is what the higher limit gains
+        return []
+
     pairs = []
     if cut_counts(a, [b]):
         pairs.append((at_best(a, [b]), b))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from halo_forge.models.base import is_url
 from halo_forge.results.schema import Result
 from halo_forge.types.episode import LIMIT_ENDINGS, Ending
 
@@ -32,6 +33,16 @@ def lower_limits(result: Result, compared: Sequence[Result]) -> list[Ending]:
         return []
     agents = [other for other in compared if other.run_record.agent]
     return [ending for ending in LIMIT_ENDINGS if any(_is_lower(result, other, ending) for other in agents)]
+
+
+def is_same_agent(first: Result, second: Result) -> bool:
+    """Whether two results are of one model in one program. Only its address and its name identify a server's model."""
+    a, b = first.run_record, second.run_record
+    if (a.agent.program, a.agent.format) != (b.agent.program, b.agent.format):
+        return False
+    if a.model.sha256 is not None:
+        return a.model.sha256 == b.model.sha256
+    return is_url(a.model.source or "") and (a.model.source, a.model.name) == (b.model.source, b.model.name)
 
 
 def _is_lower(result: Result, other: Result, ending: Ending) -> bool:

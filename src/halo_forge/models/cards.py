@@ -8,6 +8,7 @@ from typing import Literal
 
 from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models.base import gc_paused, limit_openmp_spinning
+from halo_forge.types.events import Listener, Note
 
 GpuChoice = int | Literal["all"] | None
 
@@ -75,8 +76,12 @@ def worker_environment(number: int, workers: int, cards_each: int = 1) -> dict[s
     return {"OMP_NUM_THREADS": str(threads), **os.environ, **card_variables(os.environ, positions)}
 
 
-def refuse_launcher(gpus: GpuChoice, *, trains: bool) -> None:
-    """Raise `UserError` if a launcher has started this command several times, unless ``--gpus 1`` allows that."""
+def check_launcher(gpus: GpuChoice, listener: Listener, *, trains: bool) -> None:
+    """Warn if a launcher may have started this command several times, unless it has ``--gpus 1``.
+
+    Each task may have a run of its own, or only one of them may call us. Only a training under torchrun raises
+    `UserError`, because all its copies would load the model onto the first card.
+    """
     if "TORCHELASTIC_RUN_ID" in os.environ:
         launcher, tasks = "torchrun", os.environ.get("WORLD_SIZE", "1")
     elif "SLURM_PTY_PORT" not in os.environ:  # in an interactive shell, only one task runs the command
@@ -84,9 +89,13 @@ def refuse_launcher(gpus: GpuChoice, *, trains: bool) -> None:
     else:
         return
 
-    if tasks != "1" and gpus != 1:
-        option = "--gpus all (or --train-gpus N)" if trains else "--gpus all"
-        raise UserError(
-            f"{launcher} has started {tasks} tasks, but halo-forge starts its own processes; run it once with "
-            f"{option}, or give --gpus 1 if each task has a run of its own"
-        )
+    if tasks == "1" or gpus == 1:
+        return
+    option = "--gpus all (or --train-gpus N)" if trains else "--gpus all"
+    message = (
+        f"{launcher} has started {tasks} tasks, but halo-forge starts its own processes; run it once with "
+        f"{option}, or give --gpus 1 if each task has a run of its own"
+    )
+    if trains and launcher == "torchrun":
+        raise UserError(message)
+    listener(Note.warning(message))

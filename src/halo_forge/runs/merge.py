@@ -52,7 +52,9 @@ from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord, Shar
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Caveat, JSONObject
 from halo_forge.types.events import Listener, Note
+from halo_forge.version import PROGRAM_PROMPT_REVISION, PROMPT_REVISION
 
+_MIXED_PROMPTS = "mixed_prompts"  # a kind of caveat
 _RESUME_ADVICE = "run the command of that shard again, and merge again"
 _COPY_ADVICE = f"copy all files of the run, or {_RESUME_ADVICE}"
 
@@ -143,6 +145,7 @@ def merge(
     shards = sorted(map(_ShardResult.of, _load(results, listener)), key=lambda shard: shard.number)
     _check_complete(shards)
     shards.sort(key=lambda shard: not shard.result.total)  # the first one describes the model, so it needs samples
+    shards = _with_one_program_revision(shards)
     identity = _merged_identity(shards)
     source = os.path.expanduser(str(shards[0].result.run_record.shard.prompts)) if prompts is None else prompts
     problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards, identity)
@@ -231,6 +234,24 @@ def _check_complete(shards: Sequence[_ShardResult]) -> None:
     if missing := sorted(set(range(1, count + 1)) - {shard.number for shard in shards}):
         listed = ", ".join(map(str, missing[:10])) + (", …" if len(missing) > 10 else "")
         raise ResultFileError(f"of {count} parts, these are missing: {listed}; name the results of all")
+
+
+def _with_one_program_revision(shards: list[_ShardResult]) -> list[_ShardResult]:
+    """Accept an agent program's shards from before and after an upgrade. Its set-up changed for only some tasks."""
+    if {shard.identity.sampling.prompt_revision for shard in shards} != {PROMPT_REVISION, PROGRAM_PROMPT_REVISION}:
+        return shards
+
+    def as_earlier(run: RunRecord) -> RunRecord:
+        return replace(run, sampling=replace(run.sampling, prompt_revision=PROMPT_REVISION))
+
+    what = f"the parts have revisions {PROMPT_REVISION} and {PROGRAM_PROMPT_REVISION} of the agent program's set-up"
+    caveat = Caveat(_MIXED_PROMPTS, what, "for one set-up, repeat the earlier parts with --fresh")
+    joined = []
+    for shard in shards:
+        result = shard.result.with_run(as_earlier(shard.result.run_record))
+        result = result.with_caveats((*result.caveats, caveat))
+        joined.append(replace(shard, result=result, identity=as_earlier(shard.identity)))
+    return joined
 
 
 def _merged_identity(shards: Sequence[_ShardResult]) -> RunRecord:
@@ -327,7 +348,7 @@ def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult], id
     kept = {
         caveat.what: caveat
         for caveat in caveats
-        if caveat.kind in ("adapter_unused", "weights_changed", REFERENCE_FAILS)
+        if caveat.kind in ("adapter_unused", "weights_changed", REFERENCE_FAILS, _MIXED_PROMPTS)
     }
     if warning := identity.model.weights_warning:
         kept[warning] = Caveat("weights_changed", warning)

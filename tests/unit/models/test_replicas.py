@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import threading
-from contextlib import closing
+from contextlib import closing, nullcontext
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from halo_forge.errors import EngineError, EngineUnfit, UserError
-from halo_forge.models.cards import card_variables, refuse_launcher
+from halo_forge.models.cards import card_variables, check_launcher
 from halo_forge.models.messages import Prompt, Request
 from support.delayed_engine import delayed_replicas, install
 
@@ -50,12 +51,18 @@ def test_rocms_variable_chooses_the_cards_too() -> None:
 
 
 @pytest.mark.parametrize("variable", ["TORCHELASTIC_RUN_ID", "SLURM_STEP_NUM_TASKS"])
-def test_several_tasks_of_a_launcher_are_refused(monkeypatch: pytest.MonkeyPatch, variable: str) -> None:
+def test_under_a_launcher_only_a_training_by_torchrun_is_refused(
+    monkeypatch: pytest.MonkeyPatch, variable: str
+) -> None:
     for of_a_whole_job in ("SLURM_NTASKS", "WORLD_SIZE"):
         monkeypatch.setenv(of_a_whole_job, "2")
-    refuse_launcher(None, trains=True)
+    notes: list[Any] = []
+    check_launcher(None, notes.append, trains=True)
 
     monkeypatch.setenv(variable, "2")
-    refuse_launcher(1, trains=True)
-    with pytest.raises(UserError, match="run it once with --gpus all"):
-        refuse_launcher(2, trains=True)
+    check_launcher(1, notes.append, trains=True)
+    assert notes == []
+    check_launcher(None, notes.append, trains=False)
+    assert "run it once with --gpus all" in notes[0].text
+    with pytest.raises(UserError, match="--gpus all") if variable == "TORCHELASTIC_RUN_ID" else nullcontext():
+        check_launcher(2, notes.append, trains=True)

@@ -497,3 +497,16 @@ def test_the_weights_of_later_shards_are_compared_if_the_first_has_no_fingerprin
     for number in (2, 3):
         edit(f"parts/{number}.run.json", "model", "fingerprint", to={"digest": str(number)})
     assert refusal(merged, "parts").endswith("its server had other weights: Ollama's digest of the model differs")
+
+
+def test_an_agent_programs_shards_from_before_and_after_an_upgrade_are_merged_with_a_caveat() -> None:
+    run_shards()
+    result, identity = read_json("parts/1.json"), read_json("parts/1.run.json")
+    for settings in (result["run"], identity):
+        settings["sampling"]["prompt_revision"] = 4
+    write_lines("parts/1.json", [result])
+    write_lines("parts/1.run.json", [identity])
+
+    whole = merged()
+    assert whole.run["sampling"]["prompt_revision"] == 3
+    assert [caveat.kind for caveat in whole.caveats].count("mixed_prompts") == 1

@@ -6,6 +6,7 @@ A fence is a line with three or more backticks or tildes (its "mark"), and its t
 """
 
 import re
+from collections.abc import Iterator
 from itertools import islice, takewhile
 from typing import NamedTuple
 
@@ -330,6 +331,12 @@ def _first_code_line(text: str, language: Language) -> re.Match[str] | None:
     return LIKELY_CODE[syntax].match(text, first_line_start(text)) or CERTAIN_CODE[syntax].search(text)
 
 
+def _prose_lines(text: str, language: Language, start: int, end: int) -> Iterator[re.Match[str]]:
+    for line in PROSE[language.info.syntax].finditer(text, start, end):
+        if not (line["tag"] and language is Language.PHP):  # PHP prints any markup that stands around its code
+            yield line
+
+
 def _code_start(text: str, language: Language) -> int | None:
     """The offset at which unfenced code starts, after any leading prose; None if there is no code."""
     syntax = language.info.syntax
@@ -337,7 +344,7 @@ def _code_start(text: str, language: Language) -> int | None:
     if code_line is None:
         return None
     block_start = 0
-    for prose in PROSE[syntax].finditer(text, 0, code_line.start()):
+    for prose in _prose_lines(text, language, 0, code_line.start()):
         if open_literal(text, block_start, prose.start(), language):
             break
         block_start = prose.end()
@@ -346,13 +353,12 @@ def _code_start(text: str, language: Language) -> int | None:
 
 def unfenced_blocks(text: str, language: Language) -> list[Block]:
     """The blocks of unfenced code between paragraphs of prose."""
-    syntax = language.info.syntax
     block_start = _code_start(text, language)
     if block_start is None:
         return []
     scanned_to = block_start
     blocks = []
-    for prose in PROSE[syntax].finditer(text, block_start):
+    for prose in _prose_lines(text, language, block_start, len(text)):
         if prose.start() < scanned_to or text.startswith("\\\n", max(0, prose.start() - 2)):
             continue  # it is inside a literal, or continues a line that ends with a backslash
         if opening := open_literal(text, scanned_to, prose.start(), language):

@@ -150,10 +150,10 @@ _PROSE_LINES = (
     r"(?![^\n]*[;{}(\\]$)[^\n]*$",
     r"[A-Z][a-z'\u2019]*(?:[ ,]{1,2}[\w'\u2019]+){1,6}[.!?:]$|\A[A-Z][a-z]+:$",  # "Here it is:", "Answer:"
     r"(?:Explanation|Examples?|Usage|Outputs?|Inputs?|Notes?|Sure|Certainly|Solution|Complexity)\b[^;{}=()\n]*$",
-    # **A heading**, ---, [PYTHON]
-    r"\*\*[A-Z][^*\n]*\*\*:?$|(?:-{3,}|\*{3,})$|\[/?(?:PYTHON|CODE|INST)\]$",
-    # <plan>, but not the <T> of a generic method, or the HTML around PHP
-    r"</?(?!(?:html|head|body|div|table|tr|td|ul|ol|li|form|pre|script|style)>)[A-Za-z][\w-]++>[ \t]*$",
+    # **A heading**, ---, [PYTHON], <answer>
+    r"\*\*[A-Z][^*\n]*\*\*:?$|(?:-{3,}|\*{3,})$|\[/?(?:PYTHON|CODE|INST)\]$|</?(?:answer|solution|response|code)>$",
+    # <plan>, but not the <T> of a generic method, or common HTML
+    r"(?P<tag></?(?!(?:html|head|body|div|table|tr|td|ul|ol|li|form|pre|script|style)>)[A-Za-z][\w-]++>)[ \t]*$",
     r"[^\x00-\x7f][^=(){};\n]*$",  # starts with a non-ASCII character, as Chinese prose does
 )
 _LANGUAGE_LABEL = rf"(?:{name_pattern()}|(?i:csharp|python3))$"  # alone on a line

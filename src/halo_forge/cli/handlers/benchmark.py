@@ -11,7 +11,7 @@ from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOpt
 from halo_forge.cli.terminal import changed_command, err, out, print_plan, program, stoppable, suggest, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
 from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently
-from halo_forge.models.cards import refuse_launcher
+from halo_forge.models.cards import check_launcher
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import next_steps, render
 from halo_forge.results.schema import Result
@@ -29,7 +29,7 @@ def run_benchmark(options: RunOptions) -> int:
         settings = read_suite(options.config).one_run(typed_options(settings, options.context), Display(err()))
     spec = RunSpec(**settings)
     if spec.shard is None and spec.cluster is None:  # those are meant for several tasks
-        refuse_launcher(spec.gpus, trains=False)
+        check_launcher(spec.gpus, Display(err()), trains=False)
     try:
         return _execute(spec, options)
     except JudgedDifferently as error:

@@ -7,9 +7,10 @@ from collections.abc import Collection
 from typing import Any
 
 from halo_forge.cli.commands.training import FullOptions, RaftOptions, SftOptions
-from halo_forge.cli.terminal import out, print_json, print_plan, program, with_progress
+from halo_forge.cli.terminal import err, out, print_json, print_plan, program, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
-from halo_forge.models.cards import refuse_launcher
+from halo_forge.models.cards import check_launcher
+from halo_forge.report.progress import Display
 from halo_forge.report.raft_text import render
 from halo_forge.runs.experiments.suite_file import read_settings
 from halo_forge.training import sft
@@ -29,7 +30,7 @@ def run_raft(options: RaftOptions) -> None:
     spec_type = FullSpec if isinstance(options, FullOptions) else RaftSpec
     spec = spec_type(**_settings(options, spec_type.model_fields))
     if spec.cluster is None:  # `srun ray symmetric-run` starts the command in only one of its tasks
-        refuse_launcher(spec.gpus, trains=True)
+        check_launcher(spec.gpus, Display(err()), trains=True)
     if options.dry_run:
         print_plan(with_progress(dry_run, spec), as_json=options.as_json)
         return
@@ -49,7 +50,7 @@ def run_raft(options: RaftOptions) -> None:
 
 def run_sft(options: SftOptions) -> None:
     spec = SftSpec(**_settings(options, SftSpec.model_fields))
-    refuse_launcher(spec.gpus, trains=True)
+    check_launcher(spec.gpus, Display(err()), trains=True)
     if options.dry_run:
         print_plan(with_progress(sft.dry_run, spec), as_json=options.as_json)
         return
