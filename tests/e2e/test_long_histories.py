@@ -39,7 +39,7 @@ def make(halo: CommandLine, *words: str, env: dict[str, str] | None = None) -> d
     return {name: task["repo_commit"] for name, task in lines_of(halo.directory / "mine/problems.jsonl").items()}
 
 
-def test_a_commit_keeps_its_fair_test_and_a_part_of_a_large_suite(halo: CommandLine, repository: Path) -> None:
+def test_a_commit_keeps_its_fair_test_and_a_part_of_a_slow_suite(halo: CommandLine, repository: Path) -> None:
     code = "import sqlite3\nMOST = %d\nSQL = %r\nload = lambda v: sqlite3.connect('').execute(SQL, [v]).fetchone()[0]\n"
     others = {f"test_{name}.py": suite(**{f"n{number}": "True" for number in range(80)}) for name in "abcd"}
     commit(repository, "Start", others | {"app.py": code % (40, "SELECT ?")})
@@ -49,8 +49,12 @@ def test_a_commit_keeps_its_fair_test_and_a_part_of_a_large_suite(halo: CommandL
     name = commit(repository, "Load an empty string as None, and lower the limit", files)
 
     task = make(halo)[name]
-    assert (task["tests_to_fix"], len(task["tests_to_keep"])) == (["test_app.T.test_fair"], 80)
+    assert (task["tests_to_fix"], len(task["tests_to_keep"])) == (["test_app.T.test_fair"], 320)
     assert task["dropped_tests"]["unfair"] == ["test_app.T.test_number", "test_app.T.test_text"]
+
+    slow = suite(slow="any(cpu_s > 5.5 for cpu_s in iter(__import__('time').process_time, None))")
+    commit(repository, "Add a slow test", {"test_slow.py": slow})
+    assert len(make(halo, "--fresh")[name]["tests_to_keep"]) == 80
     assert len(make(halo, "--all-tests", "--fresh")[name]["tests_to_keep"]) == 320
 
 

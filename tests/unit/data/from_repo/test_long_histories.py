@@ -6,8 +6,10 @@ import pytest
 
 from halo_forge.data.from_repo.commits.change import Change, is_test
 from halo_forge.data.from_repo.commits.declared import python_requirements
+from halo_forge.data.from_repo.commits.messages import says_too_little
 from halo_forge.data.from_repo.commits.nearby import nearby_test_files
 from halo_forge.data.from_repo.commits.roles import is_generated
+from halo_forge.data.from_repo.commits.values import with_other_numbers
 from halo_forge.types.project import Roles, Tree
 
 
@@ -54,3 +56,26 @@ def test_a_large_suite_is_reduced_to_the_changed_file_and_the_users_of_the_chang
 
     assert nearby_test_files(change, list(tests), passing) == ["test_a.py", "test_f.py"]
     assert nearby_test_files(change, list(tests)[:3], passing) == []
+
+
+def test_only_a_message_about_a_review_is_a_follow_up() -> None:
+    follow_ups = [
+        "Address the review's comments",
+        "Apply suggestions from code review",
+        "Renamed as per Ada's comments",
+    ]
+    others = ["Permit trailing comments in config lines", "Persist the feedback of users", "Skip spaces after comments"]
+    assert list(filter(says_too_little, follow_ups + others)) == follow_ups
+
+
+@pytest.mark.parametrize(
+    ("prompt", "code", "unknown"),
+    [
+        ("Add is_leap", "x % 4 == 0 and (x % 100 != 0 or x % 400 == 0)", set()),
+        ("Convert Celsius to Fahrenheit", "x * 9 / 5 + 32", set()),
+        ("Add a surcharge", "x * 9 / 5 + 32", {"9", "5"}),
+    ],
+)
+def test_common_knowledge_is_no_unstated_number(prompt: str, code: str, unknown: set[str]) -> None:
+    change = Change.of(tree_of({"a.py": ""}), tree_of({"a.py": f"def f(x):\n    return {code}\n"}), ["a.py"], Roles())
+    assert with_other_numbers(change, prompt)[0] == unknown

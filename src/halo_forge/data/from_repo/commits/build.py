@@ -92,7 +92,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
             names = ", ".join(changed)
             listener(Note.warning(f"the new value of {names} also holds for this repository's other sets"))
         if candidates.test_files and old_manifest is None:
-            runs_all_tests = first_runner.factory.runs_all_tests or len(first_runner.passing) <= SMALL_SUITE
+            runs_all_tests = first_runner.runs_all_tests or len(first_runner.passing) <= SMALL_SUITE
             note(candidates.time_note(first_runner.cpu_s, spec.limit, runs_all_tests=runs_all_tests))
 
         last_check = None if old_manifest is None else folder.last_check()

@@ -28,6 +28,7 @@ from halo_forge.verifiers.frameworks.reports import Status
 
 _MAX_SUITES = 3  # how many suites are tried at most to find one that works
 _SHOWN_LINES = 12
+_QUICK_SUITE_CPU_S = 5.0  # leaving tests out would save little, and could miss a regression
 _IDLE_AFTER_S, _IDLE_CPU_SHARE = 40, 0.25  # tests below this CPU share for this long count as idle
 
 
@@ -46,6 +47,12 @@ class WorkingRunner:
     passing: frozenset[str]
     failing: frozenset[str]
     cpu_s: float
+
+    @property
+    def runs_all_tests(self) -> bool:
+        """Whether even a large suite judges each task whole."""
+        can_select = self.factory.suites.runner.selection is not None
+        return self.factory.request.spec.all_tests or not can_select or self.cpu_s <= _QUICK_SUITE_CPU_S
 
 
 def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listener) -> WorkingRunner:

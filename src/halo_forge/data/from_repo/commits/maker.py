@@ -268,7 +268,7 @@ def _command_sets(runner: WorkingRunner, change: Change, own: Tree) -> list[Comm
     factory, suites = runner.factory, runner.factory.suites
     changed = [edit.path for edit in (*change.tests, *change.source)]
     nearby = []
-    for test_files in () if factory.runs_all_tests else suites.grouped(own, own.files.keys() & change.after.files):
+    for test_files in () if runner.runs_all_tests else suites.grouped(own, own.files.keys() & change.after.files):
         nearby += nearby_test_files(change, test_files, runner.passing)
     return suites.command_sets(own, changed, factory.roots(change.after), change.tests, nearby)
 

@@ -29,7 +29,9 @@ _TEMPLATE_SECTION = re.compile(  # a whole section, such as "## Checklist"
 _EMPTY_HEADINGS = re.compile(r"^##+ .*\s*(?=^#{1,2} |\Z)", re.M)
 _MIN_WORDS, _MIN_WORDS_WITH_ISSUE = 3, 8
 _FOLLOW_UP = re.compile(  # "Address the review's comments"
-    r"^(?:fixup!|squash!|wip\b)|\b(?:address|apply|after|per)\w* .*\b(?:review|feedback|comments|suggestions)\b"
+    r"^(?:fixup!|squash!|wip\b)"
+    r"|\b(?:address(?:e[ds]|ing)?|appl(?:y|ied|ying)|after|per) (?:\S+ ){0,3}(?:review|feedback|suggestions)\b"
+    r"|\b(?:^address(?:e[ds]|ing)?|per) (?:\S+ ){0,3}comments\b"
     r"|\b(?:review|PR) (?:comments|feedback|fixes)",
     re.I,
 )

@@ -50,11 +50,6 @@ class ProjectFactory:
         """The CPU time that `quick_verifier` saves by reusing a build. An answer has to spend that time."""
         return self.quick_verifier.clean_build_s if isinstance(self.quick_verifier, IncrementalVerifier) else 0.0
 
-    @property
-    def runs_all_tests(self) -> bool:
-        """Whether even a large suite judges each task whole."""
-        return self.request.spec.all_tests or self.suites.runner.selection is None
-
     def of(
         self, before: Tree, tested: Tree, after: Tree, commands: CommandSet, roles: Roles, packages: str | None = None
     ) -> Project:

@@ -23,6 +23,14 @@ _IMPLIED = {  # words that state a number too
     r"\bhal(?:f|ve)": 0.5,
     **{rf"\b{status.phrase}\b": status.value for status in HTTPStatus},
 }
+_COMMON_KNOWLEDGE = {  # subjects whose numbers the author did not choose
+    r"leap|gregorian": (4, 12, 28, 29, 30, 31, 100, 366, 400),
+    r"fahrenheit|kelvin": (1.8, 5, 9, 273.15),
+    r"\b(?:degrees|radians|latitude|longitude)": (90, 180, 360),
+    r"\b(?:inch|feet\b|miles?\b)": (0.3048, 2.54, 12, 25.4, 1609.344, 5280),
+    r"\b(?:caesar|rot13)": (26, 65, 97),
+    r"\broman\b": (4, 5, 9, 10, 40, 50, 90, 100, 400, 500, 900, 1000),
+}
 _STRUCTURAL = frozenset({0, 1, 2})  # an index, or an error by one
 _UNITS = frozenset({1, 24, 60, 1000, 1024, 3600, 86400, 1024**2})  # "5 minutes" states 300
 _WELL_KNOWN = (_UNITS - {1000}) | {8, 16, 32, 64, 127, 255, 256, 365, 65535}
@@ -71,6 +79,7 @@ def with_other_numbers(change: Change, prompt: str) -> tuple[set[str], dict[str,
     stated |= {number for number, word in enumerate(_NUMBER_WORDS, 3) if re.search(rf"\b{word}\b", prompt, re.I)}
     known = {number * unit for number in stated for unit in _UNITS} | {number / 100 for number in stated} | _STRUCTURAL
     known |= {number for words, number in _IMPLIED.items() if re.search(words, prompt, re.I)}
+    known.update(*(numbers for words, numbers in _COMMON_KNOWLEDGE.items() if re.search(words, prompt, re.I)))
 
     unknown = set()
     files: dict[str, str] = {}
