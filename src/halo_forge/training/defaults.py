@@ -24,6 +24,7 @@ DEMO = {"samples": 4, "train_samples": 1, "epochs": 1.0, "references": Reference
 # A tiny model writes this many answers in a few minutes on a CPU.
 _CPU_TEST_SAMPLES = 128
 _CPU_TRAIN_SAMPLES = 400
+_FIRST_TRAINING_SET = "easy-go"
 _MIN_SAMPLES = 2  # of a problem, so that the result has a pass@k beside pass@1
 
 
@@ -50,7 +51,8 @@ def for_problems(spec: RaftSpec | FullSpec, parts: Split, *, has_gpu: bool) -> D
     if not has_gpu and not spec.is_agent:
         why = "to save time without a GPU"
         tested = max(len(parts.test), len(parts.dev), 1)
-        if (samples := max(_MIN_SAMPLES, _CPU_TEST_SAMPLES // tested)) < spec.samples:
+        samples = max(_MIN_SAMPLES, _CPU_TEST_SAMPLES // tested)
+        if samples < spec.samples and spec.prompts == _FIRST_TRAINING_SET:  # other sets keep their pass@5 and pass@8
             derived["samples"] = Default(samples, why)
         drawn = max(_MIN_SAMPLES, _CPU_TRAIN_SAMPLES // len(parts.train))
         if drawn < spec.train_samples and spec.teacher is None and "train_samples" not in spec.model_fields_set:

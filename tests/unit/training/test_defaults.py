@@ -22,16 +22,20 @@ from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.resume import check_resumable
 from halo_forge.training.select import TrainingCandidate
 from halo_forge.training.spec import FullSpec
-from halo_forge.types.events import ignore
+from halo_forge.training.split import Split
+from halo_forge.types.events import Listener, ignore
 from support.rafting import QWEN3_8B, candidate
+from support.running import Events
 
 
-def planned(root: Path, cards: int = 0, prompts: str = "composed", **options: Any) -> Plan:
+def planned(root: Path, cards: int = 0, prompts: str = "composed", listener: Listener = ignore, **options: Any) -> Plan:
     """The plan on a machine with so many cards. It has to fit the stored one, if there is one."""
     spec = FullSpec(model="m", prompts=prompts, output=root, **options)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(execute, "card_count", lambda: cards)
-        fitted, problems = execute._fit_to_run(spec, execute._choose_problems(spec, ignore), [], RunPaths(root), ignore)
+        fitted, problems = execute._fit_to_run(
+            spec, execute._choose_problems(spec, ignore), [], RunPaths(root), listener
+        )
     plan = execute._plan(fitted, root, problems)
     check_resumable(RunPaths(root), plan, knows_base=False)
     return plan
@@ -45,17 +49,27 @@ def sizes(plan: Plan) -> tuple[bool, int, int, float, int]:
 def test_defaults_follow_from_the_run_unless_they_are_given(tmp_path: Path) -> None:
     assert sizes(planned(tmp_path, cards=1)) == (True, 8, 8, 3, 4)
     plan = planned(tmp_path, cycles=1)
-    assert sizes(plan) == (False, 2, 2, 1, 1)
-    assert "--samples 2 --train-samples 2 --epochs 1" in " ".join(defaults.notes(FullSpec(model="m"), plan.defaults))
+    assert sizes(plan) == (False, 8, 2, 1, 1)
+    assert "by default, --train-samples 2 --epochs 1" in " ".join(defaults.notes(FullSpec(model="m"), plan.defaults))
     given = {"dev_share": 0.1, "samples": 8, "train_samples": 8, "batch_size": 8}
     assert sizes(planned(tmp_path, cycles=1, **given)) == (True, 8, 8, 3, 8)
+
+
+def test_the_set_for_a_first_training_gets_fewer_test_samples_on_a_cpu() -> None:
+    problems = load_problems("composed:50").problems
+    derived = defaults.for_problems(
+        FullSpec(model="m", prompts="easy-go"), Split(problems, (), problems), has_gpu=False
+    )
+    assert derived["samples"].value == 2
 
 
 def test_a_run_keeps_its_defaults_on_other_cards(tmp_path: Path) -> None:
     first = planned(tmp_path, cycles=1)
     RunPaths(tmp_path).plan.write_text(json.dumps(first.identity()))
     RunPaths(tmp_path).final.touch()
-    assert sizes(planned(tmp_path, cards=8, cycles=2)) == sizes(first)
+    events = Events()
+    assert sizes(planned(tmp_path, cards=8, listener=events, cycles=2)) == sizes(first)
+    assert "no dev problems, so its last cycle is tested" in events.alarms[0]
     planned(tmp_path, cycles=1, gpus=1, train_gpus=3, engine_option=["tensor_parallel_size=2"])
     with pytest.raises(StoreError, match="fp8"):
         planned(tmp_path, cycles=1, engine_option=["quantization=fp8"])

@@ -260,6 +260,9 @@ def _fit_to_run(
     stored = None if spec.fresh else stored_defaults(paths)
     if stored is not None:
         problems = replace(problems, revision=stored.rules_revision)
+        if "dev_share" in stored.derived and spec.cycles > 1:
+            what = "the run was started with one cycle and no dev problems, so its last cycle is tested"
+            listener(Note.warning(f"{what}; to have the best one chosen, start over with --fresh"))
     in_use = frozenset() if stored is None else stored.train
     train = without_own_tests(problems.train_prompts or str(spec.prompts), problems.parts.train, listener, keep=in_use)
     problems = _hold_out(spec, replace(problems, parts=replace(problems.parts, train=train)), learned, listener)
