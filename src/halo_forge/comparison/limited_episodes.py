@@ -36,13 +36,13 @@ def lower_limits(result: Result, compared: Sequence[Result]) -> list[Ending]:
 
 
 def is_same_agent(first: Result, second: Result) -> bool:
-    """Whether two results are of one model in one program. Only its address and its name identify a server's model."""
+    """Whether two results are of one model in one program. A server's model is known only by ``URL#NAME``."""
     a, b = first.run_record, second.run_record
     if (a.agent.program, a.agent.format) != (b.agent.program, b.agent.format):
         return False
     if a.model.sha256 is not None:
         return a.model.sha256 == b.model.sha256
-    return is_url(a.model.source or "") and (a.model.source, a.model.name) == (b.model.source, b.model.name)
+    return is_url(a.model.source or "") and a.model.source == b.model.source
 
 
 def _is_lower(result: Result, other: Result, ending: Ending) -> bool:

@@ -41,10 +41,10 @@ def test_a_limit_decides_only_if_both_had_it(ending: str, higher: dict[str, Any]
     assert named in headline(equal)
 
 
-@pytest.mark.parametrize("model", [{"sha256": "abc"}, {"name": "m", "source": "http://localhost:8080/v1#m"}])
+@pytest.mark.parametrize("model", [{"sha256": "abc"}, {"source": "http://localhost:8080/v1#m"}])
 def test_one_model_at_two_limits_gets_a_verdict(model: dict[str, str]) -> None:
     results = (agent("a", "step_limit"), agent("b", "finished", max_steps=250))
-    compared = side_by_side([changed(one, run=one.run | {"model": model}) for one in results])
+    compared = side_by_side([changed(one, run=one.run | {"model": model | {"name": one.name}}) for one in results])
     assert compared.pairs[0].distinguishable
     assert "within" not in headline(compared)
 
