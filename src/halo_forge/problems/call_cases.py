@@ -15,6 +15,7 @@ from halo_forge.problems.code_prompts import parse_python
 _CALL = re.compile(r"\s*(?:print\()?(?:Solution\(\)\.)?([A-Za-z_]\w*)\(")
 _ASKS_FOR_FUNCTION = re.compile(r"(?i)\b(?:function|method|class|def|implement|returns?)\b|\b(?:write|define) `?\w+\(")
 _NAMES_STDIN = re.compile(r"(?i)\bstdin\b|standard input|\binput\(\)")
+_BANNED = re.compile(r"(?i)\b(?:do not|don't|never|without|(?:must|should|need) not|no need to) [^.;\n]*")
 # Such a program may have to parse calls, as an evaluator of expressions does.
 _ASKS_FOR_PROGRAM = re.compile(
     r"(?im)\b(?:stdin|standard input|a program|(?:first|single|one|each) line)\b|^\W*input\W*$"
@@ -46,9 +47,11 @@ def asks_for_function(prompt: str) -> bool:
 
 def reads_input(prompt: str, inputs: Sequence[Any]) -> bool:
     """Whether a prompt asks to read these inputs and print the result, even if a function is to do that."""
+    prompt = _BANNED.sub("", prompt)
     if _NAMES_STDIN.search(prompt):
         return True
-    reads, prints, returns = (re.search(rf"(?i)\b{verb}s?\b(?!\()", prompt) for verb in ("read", "print", "return"))
+    verbs = ("read", "print|and output", "return")
+    reads, prints, returns = (re.search(rf"(?i)\b(?:{verb})s?\b(?![(:])", prompt) for verb in verbs)
     are_lines = all(isinstance(given, str) and given.endswith("\n") for given in inputs)
     return bool(prints and reads) or (not returns and bool(prints or are_lines))
 

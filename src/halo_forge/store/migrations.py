@@ -15,7 +15,8 @@ _AGENT_TOKENS_IN_1_2 = 4096
 
 
 def upgraded_run(run: JSONObject) -> JSONObject:
-    return {"format": FIRST_FORMAT, "max_tokens_origin": _limit_origin(run), **run}
+    is_of_result = "halo_forge" in run  # only ``x.run.json`` has a format
+    return {"format": None if is_of_result else FIRST_FORMAT, "max_tokens_origin": _limit_origin(run), **run}
 
 
 def upgraded_sampling(sampling: JSONObject) -> JSONObject:
@@ -32,5 +33,7 @@ def _limit_origin(run: JSONObject) -> str | None:
     if run.get("max_tokens_given") or run.get("protocol") or sampling.get("fim_template"):
         return "chosen"
 
+    if "agent" in sampling and sampling.get("think_budget") is not None:  # its limit is the same today
+        return "chosen"
     former_default = _AGENT_TOKENS_IN_1_2 if "agent" in sampling else _TOKENS_IN_1_2
     return "former_default" if sampling["max_tokens"] == former_default else "chosen"

@@ -86,6 +86,15 @@ def test_a_failing_reference_is_announced_only_at_the_first_start() -> None:
         ("f(s, k): return s * k", {"entry_point": "f", "tests": [{"input": 's = "a", k = 2', "output": "aa"}]}, {}),
         ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). An optional argument is a factor."}, {}),
         ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x, n=int(1)). So f(x) is x."}, {}),
+        ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). Its factor n defaults to 1."}, {}),
+        ("f(x): return 4 * len(x) - 2", OPTIONAL | {"prompt": "f(x) rates the number of items in its argument."}, {}),
+        ("f(s): return s[1:]", {"entry_point": "f", "tests": [{"input": "v1.20", "output": "1.20"}]}, {}),
+        ("f(s): return float(s[1:])", {"entry_point": "f", "tests": [{"input": "v1.20", "output": "1.20"}]}, {}),
+        (
+            "f(a, b): return a - b",
+            {"prompt": "Write f. Do not use input().", "function_name": "f", "tests": [{"input": [5, 2], "output": 3}]},
+            {},
+        ),
         ("f(): return 1", {"checks": [{"code": "assert f() == 1"}]}, {"tests": "checks.*.code"}),
         ("f(): return 1", {"checks": [{"is": "f() == 1"}]}, {"tests": "checks.*.is"}),
         ("f(): return 1", {"io": [["1", 1], ["f()", 1]]}, {"tests": "assert {io.*.0} == {io.*.1}"}),
@@ -103,6 +112,7 @@ def test_a_functions_tests_are_calls(function: str, row: dict[str, Any], keys: d
     [
         ("Implement the function f(), which gets n with input().", "f", {"input": "3", "output": "9"}),
         ("Implement f(n), which returns n squared. Read n, and print f(n).", "f", {"input": "3", "output": "9"}),
+        ("Write a program that outputs the square of n.", "f", {"input": "3", "output": 9}),
         ("Given n, print its square.", "f", {"input": "3", "output": 9}),
         ("Implement the square of n.", "f", {"input": "3\n", "output": "9\n"}),
         ("Implement the square of n.", "main", {"input": "3", "output": 9}),

@@ -101,6 +101,7 @@ def test_enums_and_names_that_are_not_utf_8_are_strings() -> None:
     [
         ({"max_tokens": 512}, {}, "former_default"),
         ({"max_tokens": 4096, "agent": {}}, {}, "former_default"),
+        ({"max_tokens": 4096, "agent": {}, "think_budget": 9}, {}, "chosen"),
         ({"max_tokens": 4096}, {}, "chosen"),
         ({"max_tokens": 512}, {"max_tokens_given": True}, "chosen"),
         ({"max_tokens": 512}, {"protocol": {"name": "bigcode"}}, "chosen"),

@@ -53,7 +53,7 @@ class RequestLimit:
         self._test = test
         self._search = LimitSearch(sender, request)
         self._wanted = tokens_left(self.prompt, sender.settings, self.fmt.style)
-        self._is_default = sender.settings.of(self.prompt).limit.has_room
+        self._has_room = sender.settings.of(self.prompt).limit.has_room
         self._sent: int | None = None
         self._revision = 0
         self._failures = 0
@@ -110,7 +110,7 @@ class RequestLimit:
         """The limit that follows from what is known now."""
         server, room = self.server, self._room()
         limit = min(self._wanted, room)
-        if not self._is_default:
+        if not self._has_room:
             return limit
 
         limit = min(limit, self._rest_of_cap())
@@ -129,7 +129,7 @@ class RequestLimit:
     def _room(self) -> int:
         """The tokens that the context leaves for the answer, if the server minds a higher limit."""
         server = self.server
-        minds = self._is_default or server.has_refused_overflow or self.fmt.model.kind.overflow is Overflow.CUTS_PROMPT
+        minds = self._has_room or server.has_refused_overflow or self.fmt.model.kind.overflow is Overflow.CUTS_PROMPT
         if server.context is None or not minds:
             return self._wanted
         return max(self.fmt.min_token_limit, server.context - self._known_prompt_tokens())
@@ -144,7 +144,7 @@ class RequestLimit:
             return False
         is_silent = self.fmt.model.kind.overflow is Overflow.CUTS_PROMPT
         is_continued = self.prompt.written_tokens > 0  # the estimate's margin would grow with the answer
-        return is_silent or is_continued or not self._is_default or room < self._known_prompt_tokens()
+        return is_silent or is_continued or not self._has_room or room < self._known_prompt_tokens()
 
     async def _count(self) -> None:
         if self._is_counted:
@@ -176,7 +176,7 @@ class RequestLimit:
 
     async def _test_refusal(self, failure: Failure) -> None:
         server = self.server
-        may_lower = self._is_default or (_is_overflow(failure) and server.has_refused_overflow)
+        may_lower = self._has_room or (_is_overflow(failure) and server.has_refused_overflow)
         is_retry_cheaper = self._failures == 1 and not isinstance(failure, RequestRejected | AnswerFailed)
         is_proven = server.has_taken(self._sent, self.prompt) and failure.status != HTTPStatus.PAYMENT_REQUIRED
         if may_lower and not is_retry_cheaper and (_is_overflow(failure) or not is_proven):
@@ -192,7 +192,7 @@ class RequestLimit:
         # A quota below the limit refuses it for good. One that is only used up for now must not shorten answers.
         is_final = isinstance(failure, RequestRejected) or failure.retry_after_s > self.sender.client.retry.max_outage_s
         may_never_fit = (is_final or self._failures > 1) and not server.has_taken_limit(self._sent)
-        if self._is_default and (server.books or is_final) and may_never_fit and not self._is_outdated():
+        if self._has_room and (server.books or is_final) and may_never_fit and not self._is_outdated():
             async with self._unused_quota(failure):
                 if not server.has_taken_limit(self._sent):
                     await self._lower(failure)

@@ -21,7 +21,10 @@ from halo_forge.types import JSONObject
 _FUNCTION_KEYS = ("function_name", "function", "method_name", "entrypoint")
 _BRACKETS = re.compile(r"\[[^][]*\]|\([^()]*\)")
 _PARAMETER_LIST = r"\(((?:[^()]|\([^()]*\))*)\)"  # a default value may be a tuple
-_OPTIONAL_PARAMETER = re.compile(r"(?i)\b(?:optional(?:ly)?|second|more|number of)(?: \S+){0,3} (?:argument|parameter)")
+_OPTIONAL_PARAMETER = re.compile(
+    r"(?i)\b(?:optional(?:ly)?(?: \S+){0,3}|second|more|number of) (?:argument|parameter)"
+    r"|\bdefaults to\b|\balso (?:accepts|takes)\b"
+)
 
 
 def named_function(row: JSONObject, tests: RowTests, statement: str) -> str | None:
@@ -31,7 +34,7 @@ def named_function(row: JSONObject, tests: RowTests, statement: str) -> str | No
         return name
     if name == "main" or tests.are_stdin or reads_input(statement, [given for given, _ in tests.pairs]):
         return None
-    are_texts = all(isinstance(given, str) and isinstance(expected, str) for given, expected in tests.pairs)
+    are_texts = all(isinstance(given, str) for given, _ in tests.pairs)
     return name if asks_for_function(statement) or not are_texts else None
 
 
@@ -71,10 +74,19 @@ def _assigned_values(given: Any, parameters: Sequence[str]) -> list[str]:
 
 def _with_single_arguments(tests: RowTests) -> RowTests:
     are_texts = all(isinstance(part, str) for pair in tests.pairs for part in pair)
-    if are_texts and any(_is_literal(expected) for _, expected in tests.pairs):  # "2" may be a number or a string
-        assertions = (assertion_of(f"{tests.function}({given!r})", expected) for given, expected in tests.pairs)
+    if are_texts and all(_is_literal(expected) for _, expected in tests.pairs):  # "2" may be a number or a string
+        assertions = (
+            _equals_text_or_value(f"{tests.function}({given!r})", expected) for given, expected in tests.pairs
+        )
         return replace(tests, pairs=(), statements=tuple(assertions))
     return replace(tests, pairs=tuple(([given], expected) for given, expected in tests.pairs), are_exact=True)
+
+
+def _equals_text_or_value(call: str, expected: str) -> str:
+    value = parse_literal(expected.strip().partition("\n")[0])
+    if isinstance(value, float):  # `assertion_of` compares it only as a number, for the sake of its tolerance
+        call = f"(lambda result: {value!r} if result == {expected!r} else result)({call})"
+    return assertion_of(call, expected)
 
 
 def _are_single_arguments(inputs: Sequence[Any], parameters: Sequence[str], row: JSONObject) -> bool:

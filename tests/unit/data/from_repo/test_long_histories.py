@@ -65,6 +65,7 @@ def test_only_a_message_about_a_review_is_a_follow_up() -> None:
         "Renamed as per Ada's comments",
     ]
     others = ["Permit trailing comments in config lines", "Persist the feedback of users", "Skip spaces after comments"]
+    others += ["Apply spelling suggestions to search queries", "Allow only one vote per review"]
     assert list(filter(says_too_little, follow_ups + others)) == follow_ups
 
 

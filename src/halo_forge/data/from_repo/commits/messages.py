@@ -30,8 +30,8 @@ _EMPTY_HEADINGS = re.compile(r"^##+ .*\s*(?=^#{1,2} |\Z)", re.M)
 _MIN_WORDS, _MIN_WORDS_WITH_ISSUE = 3, 8
 _FOLLOW_UP = re.compile(  # "Address the review's comments"
     r"^(?:fixup!|squash!|wip\b)"
-    r"|\b(?:address(?:e[ds]|ing)?|appl(?:y|ied|ying)|after|per) (?:\S+ ){0,3}(?:review|feedback|suggestions)\b"
-    r"|\b(?:^address(?:e[ds]|ing)?|per) (?:\S+ ){0,3}comments\b"
+    r"|(?:\b(?:address(?:e[ds]|ing)?|appl(?:y|ied|ying)|as per)|^per) (?:(?:the|some|more|code|PR|reviewers?|\S+'s) )*"
+    r"(?:review|feedback|suggestions|comments)\b|\bafter (?:the |code )*review\b"
     r"|\b(?:review|PR) (?:comments|feedback|fixes)",
     re.I,
 )
