@@ -25,7 +25,7 @@ def test_verdict(case: JudgingCase, judges: Judges) -> None:
     source = case.problem.program_of(str(extract_program(case.problem, case.sample)), case.sample.form)
     block = leading_includes(source.encode("utf-8", "replace"))
     if block:
-        assert (built_header(headers, block) is None) is (b"no_such" in block)
+        assert (built_header(headers, block) is None) is (b"no_such" in block or b"teamlib" in block)
     assert case.complaint(case.judge(judges, "gcc")) is None
 
 
