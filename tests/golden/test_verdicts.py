@@ -7,6 +7,7 @@ One case is a file ``verdicts/<language>/<name>.<extension>``, the sample, with 
 from __future__ import annotations
 
 import platform
+import shutil
 import subprocess
 import sys
 from collections.abc import Container, Iterable
@@ -108,6 +109,7 @@ def test_an_integer_overflow_panics_in_rust_only_with_tests(name: str, judges: J
     assert verifier.verify(printed, Sample("mean", 0, mean + 'fn main() { print!("{}", mean("200", 100)); }')).passed
 
 
+@pytest.mark.skipif(shutil.which("cargo") is None, reason="not installed: cargo")
 def test_cargo_takes_the_newest_of_several_versions_of_a_crate(tmp_path: Path) -> None:
     for major in (1, 2):
         crate = tmp_path / "registry" / f"twice-{major}.0.0"
