@@ -159,7 +159,7 @@ def test_a_decision_and_a_suite_have_one_plan_for_all_their_runs(ready: CommandL
         assert [run["samples"] for run in plan["runs"]] == [16, 16]
         differences.append(plan["precision"][0]["smallest_difference"])
         said = ready(*command).err
-        assert said.count("; tokens: ") == said.count("plan: 2 runs, 32 samples; tokens: at most 16,384 out") == 1
+        assert said.count("; tokens: ") == said.count("plan: 2 runs, 32 samples; tokens: at most 1,179,648 out") == 1
         assert dry(ready, *command)[0]["completion_tokens"] == 0
     assert differences[0] < differences[1]  # the looks share the 5%
 
