@@ -48,8 +48,8 @@ def with_arguments(tests: RowTests, row: JSONObject) -> RowTests:
         arguments = [[given[name] for name in parameters[: len(given)]] for given in inputs]
     elif tests.are_exact:
         arguments = [given if isinstance(given, list) else _unnamed(given) for given in inputs]
-    elif all(_assigned_values(given, parameters) for given in inputs):
-        arguments = ["\n".join(_assigned_values(given, parameters)) for given in inputs]
+    elif all(assigned := [_assigned_values(given, parameters) for given in inputs]):
+        arguments = ["\n".join(values) for values in assigned]
     elif _are_single_arguments(inputs, parameters, row):
         return _with_single_arguments(tests)
     else:

@@ -15,15 +15,14 @@ from halo_forge.data.from_repo.commits.change import LEXERS, Change, Edit, langu
 _NUMBER = re.compile(r"(?<![\w.])(?:0|[1-9]\d{0,14}(?:_\d{3}){0,4})(?:\.\d+)?(?![\w.])")  # 12, 10_000, 0.25
 _NUMBER_WORDS = ("three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven", "twelve")
 _IMPLIED = {  # words that state a number too
-    r"\bper ?cent|%|\bcents?\b": 100,
-    r"\b(?:milli|micro|kilo|thousand)|\bms\b": 1000,
-    r"\b(?:triple|third|thrice)": 3,
-    r"\bquarter": 4,
-    r"\bweek": 7,
-    r"\bhal(?:f|ve)": 0.5,
-    **{rf"\b{status.phrase}\b": status.value for status in HTTPStatus},
-}
-_COMMON_KNOWLEDGE = {  # subjects whose numbers the author did not choose
+    r"\bper ?cent|%|\bcents?\b": (100,),
+    r"\b(?:milli|micro|kilo|thousand)|\bms\b": (1000,),
+    r"\b(?:triple|third|thrice)": (3,),
+    r"\bquarter": (4,),
+    r"\bweek": (7,),
+    r"\bhal(?:f|ve)": (0.5,),
+    **{rf"\b{status.phrase}\b": (status.value,) for status in HTTPStatus},
+    # Subjects whose numbers the author did not choose.
     r"leap|gregorian": (4, 12, 28, 29, 30, 31, 100, 366, 400),
     r"fahrenheit|kelvin": (1.8, 5, 9, 273.15),
     r"\b(?:degrees|radians|latitude|longitude)": (90, 180, 360),
@@ -78,8 +77,7 @@ def with_other_numbers(change: Change, prompt: str) -> tuple[set[str], dict[str,
     stated = {float(number) for number in re.findall(r"(?<![#\d])\d+(?:\.\d+)?", re.sub(r"[,_](?=\d{3})", "", prompt))}
     stated |= {number for number, word in enumerate(_NUMBER_WORDS, 3) if re.search(rf"\b{word}\b", prompt, re.I)}
     known = {number * unit for number in stated for unit in _UNITS} | {number / 100 for number in stated} | _STRUCTURAL
-    known |= {number for words, number in _IMPLIED.items() if re.search(words, prompt, re.I)}
-    known.update(*(numbers for words, numbers in _COMMON_KNOWLEDGE.items() if re.search(words, prompt, re.I)))
+    known.update(*(numbers for words, numbers in _IMPLIED.items() if re.search(words, prompt, re.I)))
 
     unknown = set()
     files: dict[str, str] = {}
