@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.types import FinishReason, Language, Problem, Sample
 from support.asking import HASTY, ask
 from support.limited import REFUSALS, Limited, Noisy, task
@@ -126,6 +127,37 @@ def test_a_bound_is_withdrawn_when_the_server_takes_more() -> None:
 
     with serving(capped_at_first) as server:
         assert all(sample.text.endswith(RIGHT) for sample in answers(server, [5, 900], concurrency=1))
+
+
+@pytest.mark.parametrize("later_cap", [3000, math.inf])
+def test_a_quota_that_is_suspected_during_a_capped_answer_shortens_no_answer(
+    later_cap: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    known = ServerLimits("the server")
+    monkeypatch.setattr(ServerLimits, "of", lambda model, base: ServerLimits(base) if known.books else known)
+
+    def suspected_meanwhile(number: int, body: Body) -> Act:
+        act = Limited(cap=later_cap if known.books else 3000, default=256)(number, body)
+        if known.cap and not known.books:  # as another request would conclude from a few rate limits
+            known.books = True
+            known.revision += 1
+        return act
+
+    with serving(suspected_meanwhile) as server:
+        samples = answers(server, [3200, 2800], concurrency=1)
+    assert [sample.n_tokens for sample in samples] == [min(later_cap, 3204), 2804]
+
+
+def test_chance_failures_before_one_empty_reply_are_no_refusal() -> None:
+    failures = iter([*[error(503, "oops")] * 4, replace(stream(), content=b"")])
+
+    def unlucky(number: int, body: Body) -> Act:
+        is_sample = task(5) in str(body) and body["max_tokens"] == 200
+        return (is_sample and next(failures, None)) or Limited()(number, body)
+
+    with serving(unlucky) as server:
+        (sample,) = answers(server, [5], max_tokens=200, think_room=None, retry=replace(HASTY, max_attempts=10))
+    assert sample.text.endswith(RIGHT)
 
 
 def test_streams_that_always_break_are_paid_for_five_times() -> None:

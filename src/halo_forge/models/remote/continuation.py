@@ -88,11 +88,10 @@ class Continuation:
             continued = await self._continued(prompt, cut, budget) if cut.n_tokens and not prompt.tools else None
             if continued is None and not draft.may_be_longer:
                 break
-            draft = continued or await self._drawn_again(prompt, cut, budget)
-
-            has_gained = (draft.reply.n_tokens or 0) > (cut.n_tokens or 0) + SLACK_TOKENS
-            if cut.n_tokens and draft.reply.finish_reason is FinishReason.LENGTH and not has_gained:
+            again = continued or await self._drawn_again(prompt, cut, budget)
+            if _has_limit_made_no_difference(draft, again):
                 self._requester.limits.own_end = cut.usage
+            draft = again
         return draft.reply
 
     async def _continued(self, prompt: Prompt, written: Reply, budget: Budget) -> Draft | None:
@@ -124,7 +123,7 @@ class Continuation:
         is_greedy = self._requester.settings.of(prompt).is_greedy
         while True:
             (draft,) = await self._requester.answer(Request(prompt, cut.index), budget)
-            if is_greedy or draft.reply.error is not None or _is_as_long(draft.reply, cut):
+            if is_greedy or draft.reply.error is not None or _is_as_long(draft, cut):
                 return draft
 
     async def _not_continued(self, prompt: Prompt, written: Reply, budget: Budget) -> Draft:
@@ -157,8 +156,18 @@ def _parts(answer: Reply | Choice) -> tuple[str, str]:
     return answer.reasoning or "", answer.text
 
 
-def _is_as_long(again: Reply, cut: Reply) -> bool:
-    if again.finish_reason in (FinishReason.LENGTH, FinishReason.CONTEXT, FinishReason.REFUSED):
+def _has_limit_made_no_difference(first: Draft, second: Draft) -> bool:
+    """Whether an answer was cut at the same length, first without a limit and then with one."""
+    if not first.had_no_limit or second.had_no_limit or not first.reply.n_tokens:
+        return False
+    has_gained = (second.reply.n_tokens or 0) > first.reply.n_tokens + SLACK_TOKENS
+    return second.reply.finish_reason is FinishReason.LENGTH and not has_gained
+
+
+def _is_as_long(draft: Draft, cut: Reply) -> bool:
+    again = draft.reply
+    is_ended = again.finish_reason in (FinishReason.LENGTH, FinishReason.CONTEXT, FinishReason.REFUSED)
+    if is_ended and not draft.may_be_longer:
         return True  # the server gives no more
     if again.n_tokens and cut.n_tokens and Anomaly.TOKENS_ESTIMATED not in (again.anomalies or ()):
         return again.n_tokens >= cut.n_tokens  # the thinking may be hidden

@@ -46,8 +46,7 @@ class RefusalTest:
         if not failure.may_be_refusal:
             self._answered_controls = 0
             return
-        is_flaky = _is_unpaid_error(failure) and failure.status in self._chance_statuses
-        if self._answered_controls >= (_REQUIRED_CONTROLS_IF_FLAKY if is_flaky else _REQUIRED_CONTROLS):
+        if self._is_proven(failure):
             raise Refused(failure)
         self._failures.append(failure)
         if len(self._failures) >= _FAILURES_BEFORE_CONTROL:
@@ -56,6 +55,17 @@ class RefusalTest:
     def record_answer(self) -> None:
         """The unchanged request was answered, so its failures were chance."""
         self._chance_statuses.update(failure.status for failure in self._failures if failure.status is not None)
+
+    def _is_proven(self, failure: Failure) -> bool:
+        """Whether `failure` completes the test. Failures that may be chance do not count towards the short one."""
+        if self._answered_controls >= _REQUIRED_CONTROLS_IF_FLAKY:
+            return True
+        telling = sum(not self._may_be_chance(one) for one in (*self._failures, failure))
+        is_repeated = telling >= _FAILURES_BEFORE_CONTROL + _REQUIRED_CONTROLS
+        return is_repeated and self._answered_controls >= _REQUIRED_CONTROLS and not self._may_be_chance(failure)
+
+    def _may_be_chance(self, failure: Failure) -> bool:
+        return _is_unpaid_error(failure) and failure.status in self._chance_statuses
 
 
 def _is_unpaid_error(failure: Failure) -> bool:

@@ -73,6 +73,7 @@ class Choice:
     is_capped: bool = False  # whether it was cut at a lower limit than the run's
     may_be_longer: bool = False  # whether our own choice of request caused that, and another one would get more
     may_continue: bool = False  # whether a quota caused that, which bounds one request and not the whole answer
+    had_no_limit: bool = False  # whether the server's default may have caused that, as the request stated no limit
 
 
 class StartReader:

@@ -103,22 +103,30 @@ class RequestLimit:
             server.say_once("cuts an answer without a token limit, so it gets one; a lower --max-tokens may be faster")
             await self._find_bounds()
         return replace(
-            choice, is_capped=True, may_be_longer=self.value() is not None, may_continue=server.is_cap_a_quota
+            choice,
+            is_capped=True,
+            had_no_limit=True,
+            may_be_longer=self.value() is not None,
+            may_continue=server.is_cap_a_quota,
         )
 
     def value(self) -> int | None:
         """The limit that follows from what is known now."""
-        server, room = self.server, self._room()
-        limit = min(self._wanted, room)
+        server = self.server
+        limit = self._highest()
         if not self._has_room:
             return limit
 
-        limit = min(limit, self._rest_of_cap())
-        allows_rest = room < self._wanted and self.fmt.model.kind.overflow is Overflow.NEEDS_NO_LIMIT
+        allows_rest = self._room() < self._wanted and self.fmt.model.kind.overflow is Overflow.NEEDS_NO_LIMIT
         # A completion's default is 16 tokens, and the Messages API has none.
         is_optional = self.fmt.style is PromptStyle.CHAT and self.fmt.api is not Api.MESSAGES
         may_omit = is_optional and server.may_omit(limit + self.prompt.written_tokens)
         return None if (server.books or allows_rest) and may_omit else limit
+
+    def _highest(self) -> int:
+        """The tokens that the known bounds allow, whether the request states them or not."""
+        limit = min(self._wanted, self._room())
+        return min(limit, self._rest_of_cap()) if self._has_room else limit
 
     def _rest_of_cap(self) -> int:
         """A continued answer ends where an uninterrupted one would, so that no score depends on which it was."""
@@ -295,7 +303,7 @@ class RequestLimit:
 
     def _has_risen(self, sent: int) -> bool:
         """Whether the bound that gave `sent` has been withdrawn, and not only the prompt's estimate has changed."""
-        limit = self.value() or self._wanted
+        limit = self._highest()
         has_more = limit == self._wanted or limit > sent + _CONTRADICTION * self._known_prompt_tokens() + SLACK_TOKENS
         return self._is_outdated() and has_more
 

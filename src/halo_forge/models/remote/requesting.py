@@ -69,6 +69,7 @@ class Draft:
     reply: Reply
     may_be_longer: bool = False
     may_continue: bool = False
+    had_no_limit: bool = False
 
 
 @dataclass(slots=True)
@@ -152,7 +153,7 @@ class Requester:
         drafts = []
         for offset, choice in enumerate(choices):
             reply = token_healing.restore_reply(self._reply(sent, offset, choice, fmt), request.prompt, sent.prompt)
-            drafts.append(Draft(reply, choice.may_be_longer, choice.may_continue))
+            drafts.append(Draft(reply, choice.may_be_longer, choice.may_continue, choice.had_no_limit))
         return drafts
 
     async def ask_once(self, prompt: Prompt, max_tokens: int) -> Choice | None:
