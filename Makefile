@@ -75,11 +75,13 @@ mutants: $(VENV)/installed-dev
 	@$(PIP) install -qq --constraint constraints.txt 'mutmut==3.10.*'
 	$(BIN)/python -m tools.mutants $(MUTANTS)
 
-# Verdicts are the same without what makes judging quicker.
+# Every test, with the engines last as in test-all. Verdicts must be the same without what makes judging quicker.
 nightly: $(VENV)/installed-dev test-vllm-cuda
-	$(PYTEST) -m "nightly or not nightly"
+	$(PYTEST) -m "not engines"
 	HALO_FORGE_SPEEDUPS=off $(PYTEST) tests/golden tests/hostile
 	PYTHON=$(PYTHON) .ci/installs --trainers
+	$(MAKE) engines
+	$(PYTEST) -m engines
 	$(MAKE) test-extras test-servers
 
 # Ruff's cache does not notice that an imported module has moved, which changes the order of imports.
