@@ -8,14 +8,14 @@ depend on all of them. Limitation: a verdict can depend on more than the compile
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from halo_forge.problems.base import ProblemSet
 from halo_forge.runs.digests import verdict_digest
 from halo_forge.store import RunStore
 from halo_forge.store.record import FORMAT, ModelRecord, ProblemsRecord, RunRecord, ShardRecord
-from halo_forge.types import Problem
+from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Listener, Note
 
 VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
@@ -58,6 +58,15 @@ def add_engine_version(store: RunStore, version: str, listener: Listener) -> Non
 def add_to_model(store: RunStore, findings: ModelRecord) -> None:
     """Record what a session has found out about the model."""
     set_model(store, store.record.model.with_findings(findings))
+
+
+def recorded_caveats(model: ModelRecord) -> Iterator[Caveat]:
+    """The caveats about a run's stored samples, which every later result of it keeps."""
+    if model.weights_warning:
+        yield Caveat("weights_changed", model.weights_warning)
+    if revisions := " and ".join(map(str, model.mixed_prompts)):
+        what = f"the parts have revisions {revisions} of the agent program's set-up"
+        yield Caveat("mixed_prompts", what, "for one set-up, repeat the earlier parts with --fresh")
 
 
 def set_model(store: RunStore, model: ModelRecord) -> None:

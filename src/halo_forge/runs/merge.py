@@ -30,9 +30,7 @@ from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, o
 from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.failing_references import REFERENCE_FAILS
-from halo_forge.runs.identity import (
-    problem_hashes,
-)
+from halo_forge.runs.identity import problem_hashes, recorded_caveats
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
 from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
@@ -50,11 +48,10 @@ from halo_forge.store.lines import decode_as, decode_line, intact_lines, read_li
 from halo_forge.store.ownership import declare
 from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord, ShardRecord
 from halo_forge.store.tries import read_tries
-from halo_forge.types import Caveat, JSONObject
+from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
-from halo_forge.version import PROGRAM_PROMPT_REVISION, PROMPT_REVISION
 
-_MIXED_PROMPTS = "mixed_prompts"  # a kind of caveat
+_JOINABLE_REVISIONS = (3, 4)  # of the prompts
 _RESUME_ADVICE = "run the command of that shard again, and merge again"
 _COPY_ADVICE = f"copy all files of the run, or {_RESUME_ADVICE}"
 
@@ -110,9 +107,11 @@ class _ShardResult:
         if not (has_same_problems and has_all_problems and has_same_samples):
             raise ResultFileError(f"{path} has other problems or samples than its companion files; {_COPY_ADVICE}")
 
-        return cls(result, path, files, identity, Scope(ids, result.run_record.samples), number, count)
+        shard = cls(result, path, files, identity, Scope(ids, result.run_record.samples), number, count)
+        shard._check_verdicts()
+        return shard
 
-    def __post_init__(self) -> None:
+    def _check_verdicts(self) -> None:
         """Refuse files that lack verdicts of the result, as after an incomplete copy or a stopped --rejudge."""
         try:
             mismatch = verdict_mismatch(self.result)
@@ -238,20 +237,21 @@ def _check_complete(shards: Sequence[_ShardResult]) -> None:
 
 def _with_one_program_revision(shards: list[_ShardResult]) -> list[_ShardResult]:
     """Accept an agent program's shards from before and after an upgrade. Its set-up changed for only some tasks."""
-    if {shard.identity.sampling.prompt_revision for shard in shards} != {PROMPT_REVISION, PROGRAM_PROMPT_REVISION}:
+    if {shard.identity.sampling.prompt_revision for shard in shards} != set(_JOINABLE_REVISIONS):
         return shards
 
     def as_earlier(run: RunRecord) -> RunRecord:
-        return replace(run, sampling=replace(run.sampling, prompt_revision=PROMPT_REVISION))
+        sampling = replace(run.sampling, prompt_revision=min(_JOINABLE_REVISIONS))
+        return replace(run, sampling=sampling, model=replace(run.model, mixed_prompts=_JOINABLE_REVISIONS))
 
-    what = f"the parts have revisions {PROMPT_REVISION} and {PROGRAM_PROMPT_REVISION} of the agent program's set-up"
-    caveat = Caveat(_MIXED_PROMPTS, what, "for one set-up, repeat the earlier parts with --fresh")
-    joined = []
-    for shard in shards:
-        result = shard.result.with_run(as_earlier(shard.result.run_record))
-        result = result.with_caveats((*result.caveats, caveat))
-        joined.append(replace(shard, result=result, identity=as_earlier(shard.identity)))
-    return joined
+    return [
+        replace(
+            shard,
+            result=shard.result.with_run(as_earlier(shard.result.run_record)),
+            identity=as_earlier(shard.identity),
+        )
+        for shard in shards
+    ]
 
 
 def _merged_identity(shards: Sequence[_ShardResult]) -> RunRecord:
@@ -348,10 +348,9 @@ def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult], id
     kept = {
         caveat.what: caveat
         for caveat in caveats
-        if caveat.kind in ("adapter_unused", "weights_changed", REFERENCE_FAILS, _MIXED_PROMPTS)
+        if caveat.kind in ("adapter_unused", "weights_changed", REFERENCE_FAILS)
     }
-    if warning := identity.model.weights_warning:
-        kept[warning] = Caveat("weights_changed", warning)
+    kept |= {caveat.what: caveat for caveat in recorded_caveats(identity.model)}
     if learned := [caveat for caveat in caveats if caveat.kind == "learned"]:
         count = sum(caveat.problems or 0 for caveat in learned)
         share = f"{count} of {pluralise(len(problems.problems), 'problem')}"

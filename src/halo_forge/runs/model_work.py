@@ -138,8 +138,8 @@ class ModelWork(RunWork):
         yield from learned_caveats(self.judging.problems.problems, self.model.learned)
         if self.model.weights is not None:
             yield from adapter_caveats(self.model.weights)
-        if warning := self.changes.warning or store.record.model.weights_warning:
-            yield Caveat("weights_changed", warning)
+        findings = ModelRecord(weights_warning=self.changes.warning)
+        yield from identity.recorded_caveats(store.record.model.with_findings(findings))
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterator[JudgedSample]:
         return with_unjudgeable(judged, self.problems.problems, self.model.request.spec.samples_each)

@@ -46,6 +46,7 @@ class ModelRecord(Section):
     devices: tuple[JSONObject, ...] = ()  # each is a `halo_forge.models.base.Placement`
     load_time: float | None = None
     weights_warning: str | None = None  # why a server's model may have changed
+    mixed_prompts: tuple[int, ...] = ()  # their revisions, if merged shards differed in them
     lacks_template: bool | None = None  # whether a server refused chat prompts, and got completion prompts instead
     cannot_continue: bool | None = None  # whether a server is unable to finish the cut answers
     remote: bool = False

@@ -510,3 +510,6 @@ def test_an_agent_programs_shards_from_before_and_after_an_upgrade_are_merged_wi
     whole = merged()
     assert whole.run["sampling"]["prompt_revision"] == 3
     assert [caveat.kind for caveat in whole.caveats].count("mixed_prompts") == 1
+
+    resumed, _ = run(output=whole.path, samples=whole.run["samples"] + 1)
+    assert [caveat.kind for caveat in resumed.caveats].count("mixed_prompts") == 1
