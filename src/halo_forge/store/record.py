@@ -68,6 +68,7 @@ class ModelRecord(Section):
             devices=(*self.devices, *(device for device in other.devices if device not in self.devices)),
             load_time=(self.load_time or 0.0) + (other.load_time or 0.0) or None,
             weights_warning=other.weights_warning or self.weights_warning,
+            mixed_prompts=other.mixed_prompts or self.mixed_prompts,
             deterministic=False if other.deterministic is False else self.deterministic,
             lacks_template=other.lacks_template or self.lacks_template,
             remote=other.remote or self.remote,

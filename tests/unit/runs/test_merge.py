@@ -513,3 +513,4 @@ def test_an_agent_programs_shards_from_before_and_after_an_upgrade_are_merged_wi
 
     resumed, _ = run(output=whole.path, samples=whole.run["samples"] + 1)
     assert [caveat.kind for caveat in resumed.caveats].count("mixed_prompts") == 1
+    assert resumed.run["model"]["mixed_prompts"] == whole.run["model"]["mixed_prompts"] == [3, 4]
