@@ -1,6 +1,6 @@
 """python -m tools.upgrade OLD [NEW]: installs these commits, and compares them. NEW defaults to this environment.
 
-The exit status is 1 if anything differs. Each difference should be a correction that the changelog names.
+It prints every difference. The exit status is 1 unless ``announced.toml`` and the changelog have each of them.
 """
 
 from __future__ import annotations
@@ -9,6 +9,8 @@ import argparse
 import subprocess
 import sys
 import tempfile
+import tomllib
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -48,10 +50,20 @@ def facts_of(name: str, environment: Path, older: Path) -> Facts:
         return SCENARIOS[name](Version(environment, Path(folder)), Version(older, Path(folder)))
 
 
-def differences(name: str, old: Path, new: Path) -> list[str]:
-    before, after = facts_of(name, old, old), facts_of(name, new, old)
-    changed = (fact for fact in before | after if before.get(fact) != after.get(fact))
-    return [f"{name}: {fact}: {before.get(fact)} -> {after.get(fact)}" for fact in changed]
+def announced_since(commit: str, changelog: str) -> Facts:
+    """The intended new value of each "scenario: fact" that the text of the changelog announces."""
+    releases = tomllib.loads(Path(__file__).with_name("announced.toml").read_text())
+    groups = next((groups for start, groups in releases.items() if commit.startswith(start)), [])
+    text = " ".join(changelog.split())
+    return {fact: value for group in groups if group["changelog"] in text for fact, value in group["now"].items()}
+
+
+def differences(name: str, before: Facts, after: Facts, announced: Facts) -> Iterator[tuple[str, bool]]:
+    """A line for each fact of a scenario that has changed, and whether its new value was announced."""
+    for fact in before | after:
+        if before.get(fact) != after.get(fact):
+            is_announced = (f"{name}: {fact}", after.get(fact)) in announced.items()
+            yield f"{name}: {fact}: {before.get(fact)} -> {after.get(fact)}", is_announced
 
 
 def main() -> int:
@@ -61,13 +73,22 @@ def main() -> int:
     parser.add_argument("--only", default="", metavar="TEXT", help="run the scenarios with this in their names")
     arguments = parser.parse_args()
 
-    names, differing = [name for name in SCENARIOS if arguments.only in name], 0
+    old, new = arguments.old, arguments.new
+    announced = announced_since(old.name, (ROOT / "CHANGELOG.md").read_text())
+
+    def compare(name: str) -> list[tuple[str, bool]]:
+        return list(differences(name, facts_of(name, old, old), facts_of(name, new, old), announced))
+
+    names = [name for name in SCENARIOS if arguments.only in name]
+    differing = unannounced = 0
     with ThreadPoolExecutor(_AT_ONCE) as pool:
-        for lines in filter(None, pool.map(lambda name: differences(name, arguments.old, arguments.new), names)):
+        for found in filter(None, pool.map(compare, names)):
             differing += 1
-            print(*lines, sep="\n", flush=True)
-    print(f"{differing} of {len(names)} scenarios differ")
-    return int(differing > 0)
+            unannounced += not all(is_announced for _, is_announced in found)
+            for line, is_announced in found:
+                print(line, "(announced)" if is_announced else "(NOT ANNOUNCED)", flush=True)
+    print(f"{differing} of {len(names)} scenarios differ, {unannounced} of them unannounced")
+    return int(unannounced > 0)
 
 
 if __name__ == "__main__":
