@@ -88,6 +88,7 @@ class OpenedModel:
             deterministic=model.deterministic if stored.deterministic is None else stored.deterministic,
             omitted_settings=stored.omitted_settings,
             devices=stored.devices,
+            mixed_prompts=stored.mixed_prompts,
             remote=stored.remote,
         )
 
