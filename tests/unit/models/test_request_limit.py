@@ -12,6 +12,7 @@ import pytest
 
 from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.types import FinishReason, Language, Problem, Sample
+from halo_forge.types.usage import Usage
 from support.asking import HASTY, ask
 from support.limited import REFUSALS, Limited, Noisy, task
 from support.running import RIGHT
@@ -146,6 +147,34 @@ def test_a_quota_that_is_suspected_during_a_capped_answer_shortens_no_answer(
     with serving(suspected_meanwhile) as server:
         samples = answers(server, [3200, 2800], concurrency=1)
     assert [sample.n_tokens for sample in samples] == [min(later_cap, 3204), 2804]
+
+
+def test_a_silent_context_does_not_explain_another_answer_that_a_low_default_has_cut() -> None:
+    at_context, at_default = Usage(2500, completion=1596), Usage(10, completion=2048)
+    assert ServerLimits("", own_cuts={at_context}, own_end=at_context).may_omit(4096)
+    assert not ServerLimits("", own_cuts={at_context, at_default}, own_end=at_context).may_omit(4096)
+
+
+def test_a_lost_token_count_does_not_turn_a_low_default_into_a_cap() -> None:
+    def without_count(number: int, body: Body) -> Act:
+        if task(3200) in str(body) and "OK" not in str(body) and 2900 < body.get("max_tokens", 0) <= 3000:
+            return stream(delta(content="so then"), delta("length"))
+        return Limited(quota=3000, default=256)(number, body)
+
+    with serving(without_count) as server:
+        assert answers(server, [3200, 900], concurrency=1)[1].text.endswith(RIGHT)
+
+
+def test_a_test_of_continuing_that_got_no_answer_is_repeated() -> None:
+    failures = iter([stream(delta(content="so"))] * HASTY.max_failed_answers)
+    traits = Limited(quota=3000, default=256, continues=True)
+
+    def broken_at_first(number: int, body: Body) -> Act:
+        is_test = body.get("max_tokens") == 32 and "OK" not in str(body)
+        return (is_test and next(failures, None)) or traits(number, body)
+
+    with serving(broken_at_first) as server:
+        assert answers(server, [3500])[0].text.endswith(RIGHT)
 
 
 def test_chance_failures_before_one_empty_reply_are_no_refusal() -> None:

@@ -47,11 +47,11 @@ class Continuation:
                 is_completion = self._requester.format.style is PromptStyle.COMPLETION
                 greedy = replace(prompt, written=None, sampling=replace(prompt.sampling, temperature=0.0))
                 self._is_possible = is_completion or await self._test(greedy)
-        return self._is_possible
+        return bool(self._is_possible)
 
-    async def _test(self, prompt: Prompt) -> bool:
+    async def _test(self, prompt: Prompt) -> bool | None:
         if (whole := await self._requester.ask_once(prompt, _TEST_TOKENS)) is None:
-            return False
+            return None  # this says nothing about prefills, so the next cut answer repeats the test
         thought, said = _parts(whole)
         text = said.removeprefix(prompt.answer_start) or thought
 
@@ -158,9 +158,9 @@ def _parts(answer: Reply | Choice) -> tuple[str, str]:
 
 def _has_limit_made_no_difference(first: Draft, second: Draft) -> bool:
     """Whether an answer was cut at the same length, first without a limit and then with one."""
-    if not first.had_no_limit or second.had_no_limit or not first.reply.n_tokens:
+    if not first.had_no_limit or second.had_no_limit or not (first.reply.n_tokens and second.reply.n_tokens):
         return False
-    has_gained = (second.reply.n_tokens or 0) > first.reply.n_tokens + SLACK_TOKENS
+    has_gained = second.reply.n_tokens > first.reply.n_tokens + SLACK_TOKENS
     return second.reply.finish_reason is FinishReason.LENGTH and not has_gained
 
 

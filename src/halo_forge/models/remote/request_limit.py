@@ -97,8 +97,7 @@ class RequestLimit:
         if server.is_own_end(choice.usage) or not self.fmt.has_limit:
             return replace(choice, is_capped=True)
 
-        server.own_default = tokens
-        server.own_end = None
+        server.own_cuts.add(choice.usage)
         if self.value() is not None:
             server.say_once("cuts an answer without a token limit, so it gets one; a lower --max-tokens may be faster")
             await self._find_bounds()

@@ -35,7 +35,7 @@ class ServerLimits:
         throttles_most: whether it has throttled more requests in a row than it has taken, which is hardly chance.
         books: whether it throttles requests for their limit, and not only for the tokens that they use.
         needs_limit: whether it refuses a request without a limit.
-        own_default: the length at which it has cut an answer that had no limit.
+        own_cuts: the counts of the answers that it has cut although they had no limit.
         own_end: the counts of such an answer, if a limit gave no longer one. A silent cap or context ended it then.
         refusal: its error for a higher limit, if `cap` or `context` comes from control requests.
         revision: rises with each change, so that a request that failed before it is simply sent again.
@@ -51,7 +51,7 @@ class ServerLimits:
     throttles_most: bool = False
     books: bool = False
     needs_limit: bool = False
-    own_default: int | None = None
+    own_cuts: set[Usage] = field(default_factory=set)
     own_end: Usage | None = None
     refusal: Failure | None = None
     revision: int = 0
@@ -94,7 +94,7 @@ class ServerLimits:
 
     def may_omit(self, limit: int) -> bool:
         """Whether an answer without a limit can be as long as with `limit`, as far as is known."""
-        has_low_default = self.own_default is not None and self.own_default < limit and self.own_end is None
+        has_low_default = any((cut.completion or 0) < limit and not self.is_own_end(cut) for cut in self.own_cuts)
         return not (self.needs_limit or has_low_default)
 
     def has_taken(self, limit: int | None, prompt: Prompt) -> bool:
