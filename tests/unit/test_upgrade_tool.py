@@ -6,7 +6,7 @@ from tools.upgrade.__main__ import ROOT, announced_since, differences
 CHANGELOG = (ROOT / "CHANGELOG.md").read_text()
 
 
-@pytest.mark.parametrize(("score", "expected"), [(0.7, []), (1.0, [True]), (0.9, [False]), (None, [False])])
+@pytest.mark.parametrize(("score", "expected"), [(0.7, [False]), (1.0, [True]), (0.9, [False]), (None, [False])])
 def test_only_the_announced_value_passes(score: float | None, expected: list[bool]) -> None:
     announced = announced_since("0fbd5d7a", CHANGELOG)
     found = differences("chance: one 429", {"pass@1": 0.7}, {"pass@1": score}, announced)

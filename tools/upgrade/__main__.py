@@ -59,11 +59,11 @@ def announced_since(commit: str, changelog: str) -> Facts:
 
 
 def differences(name: str, before: Facts, after: Facts, announced: Facts) -> Iterator[tuple[str, bool]]:
-    """A line for each fact of a scenario that has changed, and whether its new value was announced."""
+    """A line for each fact of a scenario that has changed or should have, and whether its new value was announced."""
     for fact in before | after:
-        if before.get(fact) != after.get(fact):
-            is_announced = (f"{name}: {fact}", after.get(fact)) in announced.items()
-            yield f"{name}: {fact}: {before.get(fact)} -> {after.get(fact)}", is_announced
+        key = f"{name}: {fact}"
+        if before.get(fact) != after.get(fact) or key in announced:
+            yield f"{key}: {before.get(fact)} -> {after.get(fact)}", (key, after.get(fact)) in announced.items()
 
 
 def main() -> int:
