@@ -15,7 +15,10 @@ from halo_forge.problems.code_prompts import parse_python
 _CALL = re.compile(r"\s*(?:print\()?(?:Solution\(\)\.)?([A-Za-z_]\w*)\(")
 _ASKS_FOR_FUNCTION = re.compile(r"(?i)\b(?:function|method|class|def|implement|returns?)\b|\b(?:write|define) `?\w+\(")
 _NAMES_STDIN = re.compile(r"(?i)\bstdin\b|standard input|\binput\(\)")
-_BANNED = re.compile(r"(?i)\b(?:do not|don't|never|without|(?:must|should|need) not|no need to) [^.;\n]*")
+_BANNED = re.compile(  # "Do not read from stdin", but not "Don't forget to read from stdin"
+    r"(?i)\b(?:do not|don't|never|without|(?:must|should|need) not|no need to)"
+    r"(?: `?(?:us(?:e|ing)|(?:call|read|print)(?:ing)?|from|or|any(?:thing)?|the|standard|input|stdin)\b[()`]*)+"
+)
 # Such a program may have to parse calls, as an evaluator of expressions does.
 _ASKS_FOR_PROGRAM = re.compile(
     r"(?im)\b(?:stdin|standard input|a program|(?:first|single|one|each) line)\b|^\W*input\W*$"
@@ -45,13 +48,19 @@ def asks_for_function(prompt: str) -> bool:
     return _ASKS_FOR_FUNCTION.search(prompt) is not None and _ASKS_FOR_PROGRAM.search(prompt) is None
 
 
+def without_bans(prompt: str) -> str:
+    """A prompt without the words that forbid reading or printing, which would be mistaken for a request."""
+    return _BANNED.sub("", prompt)
+
+
 def reads_input(prompt: str, inputs: Sequence[Any]) -> bool:
     """Whether a prompt asks to read these inputs and print the result, even if a function is to do that."""
-    prompt = _BANNED.sub("", prompt)
+    prompt = without_bans(prompt)
     if _NAMES_STDIN.search(prompt):
         return True
-    verbs = ("read", "print|and output", "return")
-    reads, prints, returns = (re.search(rf"(?i)\b(?:{verb})s?\b(?![(:])", prompt) for verb in verbs)
+    reads, prints, returns = (re.search(rf"(?i)\b{verb}s?\b(?!\()", prompt) for verb in ("read", "print", "return"))
+    if reads or not all(isinstance(given, list | dict) for given in inputs):  # a function also "outputs" its result
+        prints = prints or re.search(r"(?i)\band outputs?\b(?![(:])", prompt)
     are_lines = all(isinstance(given, str) and given.endswith("\n") for given in inputs)
     return bool(prints and reads) or (not returns and bool(prints or are_lines))
 

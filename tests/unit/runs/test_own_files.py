@@ -87,6 +87,9 @@ def test_a_failing_reference_is_announced_only_at_the_first_start() -> None:
         ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). An optional argument is a factor."}, {}),
         ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x, n=int(1)). So f(x) is x."}, {}),
         ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). Its factor n defaults to 1."}, {}),
+        ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). A second integer argument is a factor."}, {}),
+        ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x), for any number of positional arguments."}, {}),
+        ("f(x): return 4 * len(x) - 2", OPTIONAL | {"prompt": "Write f(x). It also accepts negative numbers."}, {}),
         ("f(x): return 4 * len(x) - 2", OPTIONAL | {"prompt": "f(x) rates the number of items in its argument."}, {}),
         ("f(s): return s[1:]", {"entry_point": "f", "tests": [{"input": "v1.20", "output": "1.20"}]}, {}),
         ("f(s): return float(s[1:])", {"entry_point": "f", "tests": [{"input": "v1.20", "output": "1.20"}]}, {}),
@@ -113,6 +116,11 @@ def test_a_functions_tests_are_calls(function: str, row: dict[str, Any], keys: d
         ("Implement the function f(), which gets n with input().", "f", {"input": "3", "output": "9"}),
         ("Implement f(n), which returns n squared. Read n, and print f(n).", "f", {"input": "3", "output": "9"}),
         ("Write a program that outputs the square of n.", "f", {"input": "3", "output": 9}),
+        ("Implement f. Don't forget to read n with input().", "f", {"input": "3", "output": "9"}),
+        ("Implement f(), which squares n without using pow, reading n with input().", "f", {"input": "3", "output": 9}),
+        ("Write a function f that reads n without a prompt and prints its square.", "f", {"input": "3", "output": "9"}),
+        ("Without using pow, read n from stdin and print its square.", "f", {"input": 3, "output": 9}),
+        ("Implement f(). Read n and print: the square of n.", "f", {"input": "3", "output": "9"}),
         ("Given n, print its square.", "f", {"input": "3", "output": 9}),
         ("Implement the square of n.", "f", {"input": "3\n", "output": "9\n"}),
         ("Implement the square of n.", "main", {"input": "3", "output": 9}),
@@ -122,6 +130,25 @@ def test_a_functions_tests_are_calls(function: str, row: dict[str, Any], keys: d
 def test_a_program_keeps_its_standard_input_if_the_row_names_a_function(prompt: str, name: str, case: Any) -> None:
     write_lines("p.jsonl", [{"prompt": prompt, "function_name": name, "test_cases": [case]}])
     assert [one.stdin.strip() for one in load_problems("p.jsonl").problems[0].cases] == ["3"]
+
+
+@pytest.mark.parametrize(
+    ("prompt", "given"),
+    [("Write f(s). Do not read from stdin.", "abc"), ("Write f(a, b), which takes two and outputs their sum.", [1, 2])],
+)
+def test_a_function_is_called_although_its_prompt_speaks_of_input_or_output(prompt: str, given: Any) -> None:
+    write_lines("p.jsonl", [{"prompt": prompt, "function_name": "f", "test_cases": [{"input": given, "output": 3}]}])
+    assert not load_problems("p.jsonl").problems[0].cases
+
+
+def test_each_expected_text_may_spell_a_value() -> None:
+    results = {"error": "error", "None": None, "3": 3, "0.33333333": 1 / 3, "1.20": "1.20"}
+    cases = [{"input": f"is {text}", "output": text} for text in results]
+    write_lines("p.jsonl", [{"id": "a", "prompt": "Write f(s) in Python.", "entry_point": "f", "tests": cases}])
+    write_answers(a=[f"def f(s): return {results | wrong}[s[3:]]" for wrong in ({}, {"0.33333333": 0.33})])
+    result, _ = run()
+    assert passes(result) == {"a": (2, 1)}
+    assert "in_process" not in [caveat.kind for caveat in result.caveats]
 
 
 @pytest.mark.parametrize("case", [{"input": "f(1)", "output": "1"}, {"args": [1], "expected": 1}])

@@ -7,23 +7,25 @@ function's signature decides, wherever the row shows it. `judging.keys_for_calls
 from __future__ import annotations
 
 import ast
+import math
 import re
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from halo_forge.problems.call_cases import asks_for_function, assertion_of, reads_input
+from halo_forge.problems.call_cases import asks_for_function, assertion_of, reads_input, without_bans
 from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.datasets.encodings import RowTests
 from halo_forge.problems.datasets.unpack import Unreadable, parse_literal
+from halo_forge.problems.jsonl import DEFAULT_TOLERANCE
 from halo_forge.types import JSONObject
 
 _FUNCTION_KEYS = ("function_name", "function", "method_name", "entrypoint")
 _BRACKETS = re.compile(r"\[[^][]*\]|\([^()]*\)")
 _PARAMETER_LIST = r"\(((?:[^()]|\([^()]*\))*)\)"  # a default value may be a tuple
 _OPTIONAL_PARAMETER = re.compile(
-    r"(?i)\b(?:optional(?:ly)?(?: \S+){0,3}|second|more|number of) (?:argument|parameter)"
-    r"|\bdefaults to\b|\balso (?:accepts|takes)\b"
+    r"(?i)\b(?:optional(?:ly)?|second|more|number of)(?: (?!in |of )\S+){0,3} (?:argument|parameter)"
+    r"|\bdefaults to\b|\balso (?:accepts|takes) an?\b|\bif (?:given|provided|omitted)[,.]"
 )
 
 
@@ -35,7 +37,7 @@ def named_function(row: JSONObject, tests: RowTests, statement: str) -> str | No
     if name == "main" or tests.are_stdin or reads_input(statement, [given for given, _ in tests.pairs]):
         return None
     are_texts = all(isinstance(given, str) for given, _ in tests.pairs)
-    return name if asks_for_function(statement) or not are_texts else None
+    return name if asks_for_function(without_bans(statement)) or not are_texts else None
 
 
 def with_arguments(tests: RowTests, row: JSONObject) -> RowTests:
@@ -74,7 +76,7 @@ def _assigned_values(given: Any, parameters: Sequence[str]) -> list[str]:
 
 def _with_single_arguments(tests: RowTests) -> RowTests:
     are_texts = all(isinstance(part, str) for pair in tests.pairs for part in pair)
-    if are_texts and all(_is_literal(expected) for _, expected in tests.pairs):  # "2" may be a number or a string
+    if are_texts and any(_is_literal(expected) for _, expected in tests.pairs):  # "2" may be a number or a string
         assertions = (
             _equals_text_or_value(f"{tests.function}({given!r})", expected) for given, expected in tests.pairs
         )
@@ -83,9 +85,12 @@ def _with_single_arguments(tests: RowTests) -> RowTests:
 
 
 def _equals_text_or_value(call: str, expected: str) -> str:
-    value = parse_literal(expected.strip().partition("\n")[0])
-    if isinstance(value, float):  # `assertion_of` compares it only as a number, for the sake of its tolerance
-        call = f"(lambda result: {value!r} if result == {expected!r} else result)({call})"
+    """An assertion that the result is the text `expected`, or the value that it spells."""
+    if not _is_literal(expected) or "\n" in expected.strip():
+        return f"assert {call} == {expected!r}"
+    value = parse_literal(expected.strip())
+    if isinstance(value, float) and math.isfinite(value):
+        return f"assert {call} == {expected!r} or abs({call} - {value!r}) <= {DEFAULT_TOLERANCE}"
     return assertion_of(call, expected)
 
 

@@ -30,8 +30,9 @@ _EMPTY_HEADINGS = re.compile(r"^##+ .*\s*(?=^#{1,2} |\Z)", re.M)
 _MIN_WORDS, _MIN_WORDS_WITH_ISSUE = 3, 8
 _FOLLOW_UP = re.compile(  # "Address the review's comments"
     r"^(?:fixup!|squash!|wip\b)"
-    r"|(?:\b(?:address(?:e[ds]|ing)?|appl(?:y|ied|ying)|as per)|^per) (?:(?:the|some|more|code|PR|reviewers?|\S+'s) )*"
-    r"(?:review|feedback|suggestions|comments)\b|\bafter (?:the |code )*review\b"
+    r"|(?:(?:^|[:,] | and )(?:address(?:e[ds]|ing)?|appl(?:y|ied|ying))|\bas per|^per) "
+    r"(?:(?:the|some|more|all|remaining|code|PR|reviewers?|\S+'s) )*"
+    r"(?:review|(?:feedback|suggestions|comments)\b(?! (?:to|in) ))|\bafter (?:the |code )*review\b(?! \w)"
     r"|\b(?:review|PR) (?:comments|feedback|fixes)",
     re.I,
 )
