@@ -21,6 +21,7 @@ from halo_forge.training import done_marker
 from halo_forge.training.phases import missing_packages
 from support.patience import LONG_S
 
+WHOLE_RUN_S = 1200  # of a real model on a busy machine
 TRAINABLE = pytest.mark.engines("trl")
 WORDS = ["apples", "pears", "plums", "figs", "dates", "limes", "kiwis", "melons", "nuts", "beans", "peas", "leeks"]
 NUMBERS = [{"id": word, "prompt": f"{word} = ", "language": "python", "prompt_is_code": True} for word in WORDS]
@@ -157,13 +158,13 @@ def _another_plan(halo: CommandLine, command: tuple[str, ...], root: Path) -> No
 def killed_when(halo: CommandLine, command: tuple[str, ...], there: Callable[[], bool]) -> None:
     """The command, killed with no chance to tidy up as soon as something is there."""
     with halo.start(*command) as process:
-        end = time.monotonic() + LONG_S
-        while not there():
+        end = time.monotonic() + WHOLE_RUN_S
+        while not (is_there := there()) and time.monotonic() < end:
             assert process.poll() is None, process.communicate()
-            assert time.monotonic() < end
             time.sleep(0.01)
         process.kill()
         process.communicate()
+    assert is_there
 
 
 def killed_and_gone_on(halo: CommandLine, command: tuple[str, ...], calm: str) -> None:
@@ -174,7 +175,7 @@ def killed_and_gone_on(halo: CommandLine, command: tuple[str, ...], calm: str) -
     killed_when(halo, rough, (here / "tmp.training").exists)
     assert not done_marker.is_complete(here)
     drawn = (here / "samples.samples.jsonl").read_bytes()
-    answer = halo(*rough, timeout=1200)  # the whole training is still to do
+    answer = halo(*rough, timeout=WHOLE_RUN_S)  # the whole training is still to do
     assert answer.status == 0, answer.err
     assert (here / "samples.samples.jsonl").read_bytes() == drawn
     for name in ("selection.json", "examples.jsonl"):
@@ -206,7 +207,7 @@ def test_killed_twice_with_a_real_model(halo: CommandLine) -> None:
         "--max-tokens", "96", "--samples", "2", "--keep", "best", "--batch-size", "2", "--micro-batch", "2",
         "--solved-above", "1", "--dev-share", "0", "--test-share", "0.34",
     )  # fmt: skip
-    answer = halo(*command, "--output", "calm", timeout=1200)
+    answer = halo(*command, "--output", "calm", timeout=WHOLE_RUN_S)
     assert answer.status == 0, answer.err
     killed_and_gone_on(halo, command, "calm")
 
@@ -458,7 +459,9 @@ def test_a_teacher_writes_the_first_cycle_and_the_student_the_second(shared: Com
 @pytest.mark.timeout(1800)
 def test_cycles_that_kept_only_their_adapters_are_models_and_stages(shared: CommandLine) -> None:
     options = ("--cycles", "3", "--dev-share", "0", "--continue", "--keep-merged", "chosen", "--output", "lean")
-    answer = shared("raft", "train", "--model", "model", "--prompts", "train.jsonl", *QUICK, *options, timeout=1200)
+    answer = shared(
+        "raft", "train", "--model", "model", "--prompts", "train.jsonl", *QUICK, *options, timeout=WHOLE_RUN_S
+    )
     assert answer.status == 0, answer.err
     assert [path.parts[-3] for path in (shared.directory / "lean").rglob("model.safetensors")] == ["cycle_3"]
     run = ("benchmark", "run", "--prompts", "test.jsonl", "--max-tokens", "8", "--engine", "transformers")
