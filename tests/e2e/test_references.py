@@ -60,5 +60,5 @@ def test_a_dry_run_asks_the_teacher_in_the_students_style(halo: CommandLine) -> 
     (halo.directory / "model/chat_template.jinja").write_text("{% for m in messages %}{{ m.content }}{% endfor %}")
     options = "-p set.jsonl --engine transformers --teacher teacher --dry-run"
     complaint = halo("benchmark", "full", *TRAINING, *options.split()).complaint
-    assert "asked with the student's prompts" in complaint
+    assert "asked with the student's chat prompts" in complaint
     assert "has no chat template" in complaint
