@@ -53,7 +53,7 @@ def facts_of(name: str, environment: Path, older: Path) -> Facts:
 def announced_since(commit: str, changelog: str) -> Facts:
     """The intended new value of each "scenario: fact" that the text of the changelog announces."""
     releases = tomllib.loads(Path(__file__).with_name("announced.toml").read_text())
-    groups = next((groups for start, groups in releases.items() if commit.startswith(start)), [])
+    groups = [group for start, listed in releases.items() if commit.startswith(start) for group in listed]
     text = " ".join(changelog.split())
     return {fact: value for group in groups if group["changelog"] in text for fact, value in group["now"].items()}
 
