@@ -116,7 +116,7 @@ class RequestLimit:
         if not self._has_room:
             return limit
 
-        allows_rest = self._room() < self._wanted and self.fmt.model.kind.overflow is Overflow.NEEDS_NO_LIMIT
+        allows_rest = self.fmt.model.kind.overflow is Overflow.NEEDS_NO_LIMIT and self._room() < self._wanted
         # A completion's default is 16 tokens, and the Messages API has none.
         is_optional = self.fmt.style is PromptStyle.CHAT and self.fmt.api is not Api.MESSAGES
         may_omit = is_optional and server.may_omit(limit + self.prompt.written_tokens)
