@@ -95,6 +95,7 @@ _GRANITE_MAMBA = {
     "mamba_d_state": 16,
     "mamba_chunk_size": 16,
     "num_local_experts": 0,
+    "num_experts_per_tok": 0,
     "shared_intermediate_size": 128,
 }
 _GLM_PREDICTION = {"num_nextn_predict_layers": 1}

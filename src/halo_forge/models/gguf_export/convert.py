@@ -13,7 +13,7 @@ import gguf
 from halo_forge._util.cache import free_bytes
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import LEARNED_FILE, Checkpoint, short_name, weight_bytes, weight_files
+from halo_forge.models.directories import LEARNED_FILE, MODEL_FILE, Checkpoint, short_name, weight_bytes, weight_files
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
 from halo_forge.models.gguf_export.tools import CONVERTER, NO_PREDICTION_LAYERS, LlamaCppTools, clone_advice
 from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, has_own_output_layer, why_unsupported
@@ -23,6 +23,7 @@ from halo_forge.models.prompt_style import GGUF_STYLE_KEY, record_style, style_d
 from halo_forge.store import files
 
 _ALWAYS_MTP = ("qwen3_next", "qwen3_5")  # for these, the converter always expects multi-token prediction (MTP) layers
+_GRANITE_LAYERS = {"full_attention": "attention", "linear_attention": "mamba"}  # as saved -> as published
 _LOSSLESS = {"bfloat16": "bf16", "float16": "f16", "float32": "f32"}  # torch's type -> the GGUF type that holds it
 
 
@@ -65,7 +66,8 @@ def write_gguf(
             export_gguf(directory, file, file_type, tokenizer_from)
         except NeedsConverter as error:
             options = [*_style_options(directory, temp_dir), *_mtp_options(directory, config)]
-            tools.convert(directory, file, file_type, f"{weights.path}: {error}", options)
+            source = _with_published_layer_types(directory, temp_dir / "links")
+            tools.convert(source, file, file_type, f"{weights.path}: {error}", options)
             _check_output_layer(directory, file, weights.path)
             _check_loads(file, weights.path)
         if quantizes:
@@ -107,6 +109,26 @@ def _mtp_options(directory: Path, config: Any) -> list[str]:
     extra_layer = f"model.layers.{layer_count}."  # GLM stores them as layers after the last regular one
     has_mtp = any("mtp." in name or extra_layer in name for name in names)
     return [] if has_mtp else [NO_PREDICTION_LAYERS]
+
+
+def _with_published_layer_types(directory: Path, folder: Path) -> Path:
+    """The directory to convert. A Granite model may need another configuration, and is then linked into `folder`.
+
+    transformers renames the layer types when it saves one, and the converter takes every unknown type for Mamba.
+    """
+    config = json.loads((directory / MODEL_FILE).read_bytes())
+    layer_types = config.get("layer_types") or ()
+    if config.get("model_type") != "granitemoehybrid" or _GRANITE_LAYERS.keys().isdisjoint(layer_types):
+        return directory
+
+    linked = folder / short_name(directory)  # the converter names the model after its directory
+    linked.mkdir(parents=True)
+    for file in directory.iterdir():
+        if file.name != MODEL_FILE:
+            (linked / file.name).symlink_to(file.absolute())
+    config["layer_types"] = [_GRANITE_LAYERS.get(name, name) for name in layer_types]
+    (linked / MODEL_FILE).write_text(json.dumps(config))
+    return linked
 
 
 def _check_loads(file: Path, model: Path) -> None:
