@@ -69,7 +69,8 @@ def has_learned(sample: Sample) -> bool:
 
 
 def trained(base: Path, place: Path, settings: TrainSettings) -> TrainFigures:
-    example = from_teacher(load_tokenizer(base, GREEDY), PROBLEM, Sample("p", 0, ANSWER), 1)
+    # Without a teacher's thinking, a model that thinks would not learn what comes before its answer.
+    example = from_teacher(load_tokenizer(base, GREEDY), PROBLEM, Sample("p", 0, ANSWER, reasoning="Easy"), 1)
     write_examples(place / "examples.jsonl", [example])
     trainer = lora_trainer.LoraTrainer(Job(base, place / "examples.jsonl", place, settings), lambda **_: None)
     trainer.train()
