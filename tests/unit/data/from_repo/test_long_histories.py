@@ -69,7 +69,7 @@ def test_only_a_message_about_a_review_is_a_follow_up() -> None:
     others = ["Permit trailing comments in config lines", "Persist the feedback of users", "Skip spaces after comments"]
     others += ["Apply spelling suggestions to search queries", "Allow only one vote per review"]
     others += ["Fix crash when applying suggestions", "Apply comments to the following YAML node"]
-    others += ["Parse address comments in headers", "Send email after review is approved"]
+    others += ["Parse address comments in headers", "Send email after review is approved", "Apply reviewed patches"]
     assert list(filter(says_too_little, follow_ups + others)) == follow_ups
 
 

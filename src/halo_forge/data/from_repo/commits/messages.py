@@ -32,7 +32,7 @@ _FOLLOW_UP = re.compile(  # "Address the review's comments"
     r"^(?:fixup!|squash!|wip\b)"
     r"|(?:(?:^|[:,] | and )(?:address(?:e[ds]|ing)?|appl(?:y|ied|ying))|\bas per|^per) "
     r"(?:(?:the|some|more|all|remaining|code|PR|reviewers?|\S+'s) )*"
-    r"(?:review|(?:feedback|suggestions|comments)\b(?! (?:to|in) ))|\bafter (?:the |code )*review\b(?! \w)"
+    r"(?:reviews?\b|(?:feedback|suggestions|comments)\b(?! (?:to|in) ))|\bafter (?:the |code )*review\b(?! \w)"
     r"|\b(?:review|PR) (?:comments|feedback|fixes)",
     re.I,
 )
