@@ -143,6 +143,7 @@ def test_a_function_is_called_although_its_prompt_speaks_of_input_or_output(prom
 
 def test_each_expected_text_may_spell_a_value() -> None:
     results = {"error": "error", "None": None, "3": 3, "0.33333333": 1 / 3, "1.20": "1.20"}
+    results |= {"[1,\n 2]": [1, 2], "1\n2": "1\n2"}
     cases = [{"input": f"is {text}", "output": text} for text in results]
     write_lines("p.jsonl", [{"id": "a", "prompt": "Write f(s) in Python.", "entry_point": "f", "tests": cases}])
     write_answers(a=[f"def f(s): return {results | wrong}[s[3:]]" for wrong in ({}, {"0.33333333": 0.33})])

@@ -86,9 +86,10 @@ def _with_single_arguments(tests: RowTests) -> RowTests:
 
 def _equals_text_or_value(call: str, expected: str) -> str:
     """An assertion that the result is the text `expected`, or the value that it spells."""
-    if not _is_literal(expected) or "\n" in expected.strip():
+    try:
+        value = parse_literal(expected.strip())
+    except Unreadable:
         return f"assert {call} == {expected!r}"
-    value = parse_literal(expected.strip())
     if isinstance(value, float) and math.isfinite(value):
         return f"assert {call} == {expected!r} or abs({call} - {value!r}) <= {DEFAULT_TOLERANCE}"
     return assertion_of(call, expected)
