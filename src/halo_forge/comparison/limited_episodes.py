@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from halo_forge.models.base import is_url
+from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.results.schema import Result
 from halo_forge.types.episode import LIMIT_ENDINGS, Ending
 
@@ -36,12 +37,16 @@ def lower_limits(result: Result, compared: Sequence[Result]) -> list[Ending]:
 
 
 def is_same_agent(first: Result, second: Result) -> bool:
-    """Whether two results are of one model in one program. A server's model is known only by ``URL#NAME``."""
+    """Whether two results are of one model in one program."""
     a, b = first.run_record, second.run_record
     if (a.agent.program, a.agent.format) != (b.agent.program, b.agent.format):
         return False
     if a.model.sha256 is not None:
         return a.model.sha256 == b.model.sha256
+    weights = compare_fingerprints(a.model.fingerprint or {}, b.model.fingerprint or {}).match
+    if weights in (Match.SAME, Match.OTHER):
+        return weights is Match.SAME
+    # The name alone would not do: two servers often have different models under one alias.
     return is_url(a.model.source or "") and a.model.source == b.model.source
 
 

@@ -49,6 +49,20 @@ def test_one_model_at_two_limits_gets_a_verdict(model: dict[str, str]) -> None:
     assert "within" not in headline(compared)
 
 
+@pytest.mark.parametrize(
+    ("port", "fingerprint", "is_same"),
+    [(8081, {"file": "a"}, True), (8080, {"file": "b"}, False), (8080, {}, True), (8081, {}, False)],
+)
+def test_a_servers_weights_count_more_than_its_address(port: int, fingerprint: dict[str, str], is_same: bool) -> None:
+    def served(one: Result, port: int, fingerprint: dict[str, str]) -> Result:
+        model = {"name": one.name, "source": f"http://localhost:{port}/v1#m", "fingerprint": fingerprint}
+        return changed(one, run=one.run | {"model": model})
+
+    lower = served(agent("a", "step_limit"), 8080, {"file": "a"})
+    higher = served(agent("b", "finished", max_steps=250), port, fingerprint)
+    assert side_by_side([lower, higher]).pairs[0].distinguishable == is_same
+
+
 def test_an_episode_that_reaches_the_higher_limit_is_a_failure() -> None:
     assert not cut_counts(agent("a", "context_full", context=65_536), [agent("b", "finished")])
 
