@@ -15,6 +15,8 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
 from e2e.test_run import schema
+from halo_forge.comparison.limited_episodes import is_same_agent
+from halo_forge.models.remote.engine import OpenAIEngine
 from support.agents import FIX, SECRET, Turn, bash, call, is_probe, project, said, scripted, step_number
 from support.exercises import write_exercise
 from support.serving import Act, Body, delta, error, serving, stream
@@ -242,6 +244,16 @@ def test_an_episode_does_not_wait_for_the_steps_of_another(halo: CommandLine) ->
         halo, {"slow": [Act(slow.content, headers=slow.headers, until=finished)], "quick": ["true", FIX, last]}
     )
     assert (answer.status, samples(halo)["quick"]["passed"]) == (0, True)
+
+
+def test_results_show_that_two_servers_had_the_same_weights(halo: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
+    halo.write("problems.jsonl", project("a"))
+    monkeypatch.chdir(halo.directory)
+    monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "same"})
+    with serving(scripted({"": [FIX]})) as first, serving(scripted({"": [FIX]})) as second:
+        for name, server in (("a.json", first), ("b.json", second)):
+            hf.run(server.url, "problems.jsonl", agent=True, output=name)
+    assert is_same_agent(*(hf.Result.model_validate_json(Path(name).read_text()) for name in ("a.json", "b.json")))
 
 
 def test_an_episode_stays_with_one_of_several_servers(halo: CommandLine) -> None:

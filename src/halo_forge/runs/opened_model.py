@@ -90,6 +90,7 @@ class OpenedModel:
             devices=stored.devices,
             mixed_prompts=stored.mixed_prompts,
             remote=stored.remote,
+            fingerprint=(stored.fingerprint or None) if store.record.agent else None,  # for `is_same_agent`
         )
 
     def _facts(self) -> JSONObject:
