@@ -65,11 +65,14 @@ def test_only_a_message_about_a_review_is_a_follow_up() -> None:
         "Renamed as per Ada's comments",
         "Address remaining feedback",
         "Small fixes after review",
+        "Update based on PR feedback",
+        "More code review fixes",
     ]
     others = ["Permit trailing comments in config lines", "Persist the feedback of users", "Skip spaces after comments"]
     others += ["Apply spelling suggestions to search queries", "Allow only one vote per review"]
     others += ["Fix crash when applying suggestions", "Apply comments to the following YAML node"]
     others += ["Parse address comments in headers", "Send email after review is approved", "Apply reviewed patches"]
+    others += ["Add pagination to PR comments", "Strip HTML from review comments"]
     assert list(filter(says_too_little, follow_ups + others)) == follow_ups
 
 

@@ -33,7 +33,8 @@ _FOLLOW_UP = re.compile(  # "Address the review's comments"
     r"|(?:(?:^|[:,] | and )(?:address(?:e[ds]|ing)?|appl(?:y|ied|ying))|\bas per|^per) "
     r"(?:(?:the|some|more|all|remaining|code|PR|reviewers?|\S+'s) )*"
     r"(?:reviews?\b|(?:feedback|suggestions|comments)\b(?! (?:to|in) ))|\bafter (?:the |code )*review\b(?! \w)"
-    r"|\b(?:review|PR) (?:comments|feedback|fixes)",
+    r"|(?:^|: |\(|\b(?:fix(?:e[ds])?|(?:resolv|incorporat)ed?|based on|(?:changes|fixes|updates?) (?:from|for)) )"
+    r"(?:(?:the|some|more|minor|code|PR) )*(?:review|PR) (?:comments|feedback|fixes)",
     re.I,
 )
 _CHORE_PREFIX = re.compile(r"(?:build|chore|ci|docs|perf|refactor|style|test)(?:\([^)]*\))?: ", re.I)
