@@ -19,6 +19,7 @@ _BANNED = re.compile(  # "Do not read from stdin", but not "Don't forget to read
     r"(?i)\b(?:do not|don't|never|without|(?:must|should|need) not|no need to)"
     r"(?: `?(?:us(?:e|ing)|(?:call|read|print)(?:ing)?|from|or|any(?:thing)?|the|standard|input|stdin)\b[()`]*)+"
 )
+_NEGATED_INPUT = re.compile(r"(?i)\b(?:no|not|don't|never|without|avoid)\b[^.;\n]*\binput\(\)")
 # Such a program may have to parse calls, as an evaluator of expressions does.
 _ASKS_FOR_PROGRAM = re.compile(
     r"(?im)\b(?:stdin|standard input|a program|(?:first|single|one|each) line)\b|^\W*input\W*$"
@@ -56,10 +57,14 @@ def without_bans(prompt: str) -> str:
 def reads_input(prompt: str, inputs: Sequence[Any]) -> bool:
     """Whether a prompt asks to read these inputs and print the result, even if a function is to do that."""
     prompt = without_bans(prompt)
+    reads, prints, returns = (re.search(rf"(?i)\b{verb}s?\b(?!\()", prompt) for verb in ("read", "print", "return"))
+    is_program = _ASKS_FOR_PROGRAM.search(prompt) is not None
+    if returns and _NEGATED_INPUT.search(prompt) and not (is_program or reads or prints):
+        return False
     if _NAMES_STDIN.search(prompt):
         return True
-    reads, prints, returns = (re.search(rf"(?i)\b{verb}s?\b(?!\()", prompt) for verb in ("read", "print", "return"))
-    if reads or not all(isinstance(given, list | dict) for given in inputs):  # a function also "outputs" its result
+    # A function also "outputs" its result.
+    if is_program or reads or not all(isinstance(given, list | dict) for given in inputs):
         prints = prints or re.search(r"(?i)\band outputs?\b(?![(:])", prompt)
     are_lines = all(isinstance(given, str) and given.endswith("\n") for given in inputs)
     return bool(prints and reads) or (not returns and bool(prints or are_lines))

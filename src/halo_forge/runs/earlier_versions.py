@@ -35,6 +35,9 @@ from halo_forge.types import Language, Problem
 
 _VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
 _GO_TEST_SETUP = re.compile(r"\Apackage main\s+import \([^)]*\)\n")
+_UNPACKING = re.compile(  # the source of problems/helpers/arguments.py in a suite, and the line that uses it
+    r"^exec\('{3}[^']*\ndef fitted\([^']*'{3}, _helper\)\n|^_agrees = _helper\[\"fitted\"\].*\n", re.MULTILINE
+)
 # Ollama was recorded as "unknown" if its model came from another registry, so both labels are ignored.
 _IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
 
@@ -91,9 +94,9 @@ def earlier_problems(files: RunFiles, stored: RunRecord, problems: ProblemSet, s
 
 
 def _match_corrected_rows(problems: ProblemSet, before: ProblemsRecord) -> EarlierProblems | None:
-    """Recognise the problems that version 1.3 misread. The whole hash has to fit, so a user's change does not."""
+    """Recognise the problems that are now read differently. The whole hash has to fit, so a user's change does not."""
     changed = (problem for problem in problems.problems if before.hashes.get(problem.id) not in (None, problem.hash))
-    corrected = tuple(problem for problem in changed if before.hashes[problem.id] == _as_in_1_3(problem).hash)
+    corrected = tuple(problem for problem in changed if before.hashes[problem.id] == _as_read_earlier(problem).hash)
     if not corrected:
         return None
 
@@ -103,8 +106,8 @@ def _match_corrected_rows(problems: ProblemSet, before: ProblemsRecord) -> Earli
     return EarlierProblems(migrated, renamed={}, are_corrected=True)
 
 
-def _as_in_1_3(problem: Problem) -> Problem:
-    """A row of McEval or HumanEvalPack as versions up to 1.3 read it."""
+def _as_read_earlier(problem: Problem) -> Problem:
+    """A row of McEval or HumanEvalPack as versions up to 1.3 read it, or a function's cases as read before 1.5."""
     prompt, tests = problem.prompt, problem.tests
     match problem.language:
         case Language.BASH if problem.prompt_is_code:
@@ -113,6 +116,8 @@ def _as_in_1_3(problem: Problem) -> Problem:
             return replace(problem, prompt_is_code=False)
         case Language.CSHARP if tests:
             return replace(problem, tests=tests.removeprefix(IMPLICIT_USING))
+        case Language.PYTHON if tests:
+            return replace(problem, tests=_UNPACKING.sub("", tests))
         case Language.GO if tests and problem.prompt_is_code:
             return replace(problem, tests=_GO_TEST_SETUP.sub("", tests))
     return problem
@@ -152,7 +157,7 @@ def _earlier_variants(problem: Problem, stored: RunRecord, source: str, verifier
     Any other difference is the user's change. Only the fields that `prompt_hash` covers matter.
     """
     yield problem
-    yield _as_in_1_3(problem)
+    yield _as_read_earlier(problem)
     has_default_language = problem.language_is_inferred and verifier == stored.verifier
     if stored.format in (2, 3, 4):  # these overlooked a suffix, and the language of a prompt that is code
         has_default_language |= problem.tests is None and not is_prose(problem.prompt)

@@ -10,6 +10,7 @@ import pytest
 
 from halo_forge.problems import load_problems
 from halo_forge.problems.code_prompts import requested_unknown_language
+from halo_forge.problems.datasets import function_cases
 from halo_forge.results.schema import Result
 from support.running import RIGHT, WRONG, passes, problem, refusal, run, write_answers, write_lines
 
@@ -89,6 +90,10 @@ def test_a_failing_reference_is_announced_only_at_the_first_start() -> None:
         ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). Its factor n defaults to 1."}, {}),
         ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). A second integer argument is a factor."}, {}),
         ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x), for any number of positional arguments."}, {}),
+        ("f(x, n=1): return x * n", OPTIONAL | {"prompt": "Write f(x). It also accepts n."}, {}),
+        ("f(x, n=4): return n * len(x) - 2", OPTIONAL | {"prompt": "Write f(x) for a list."}, {}),
+        ("f(s): return repr(s)", {"entry_point": "f", "tests": [{"input": "a", "output": "'a'"}]}, {}),
+        ("f(s): return s", {"entry_point": "f", "tests": [{"input": "a", "output": "'a'"}]}, {}),
         ("f(x): return 4 * len(x) - 2", OPTIONAL | {"prompt": "Write f(x). It also accepts negative numbers."}, {}),
         ("f(x): return 4 * len(x) - 2", OPTIONAL | {"prompt": "f(x) rates the number of items in its argument."}, {}),
         ("f(s): return s[1:]", {"entry_point": "f", "tests": [{"input": "v1.20", "output": "1.20"}]}, {}),
@@ -121,6 +126,7 @@ def test_a_functions_tests_are_calls(function: str, row: dict[str, Any], keys: d
         ("Write a function f that reads n without a prompt and prints its square.", "f", {"input": "3", "output": "9"}),
         ("Without using pow, read n from stdin and print its square.", "f", {"input": 3, "output": 9}),
         ("Implement f(). Read n and print: the square of n.", "f", {"input": "3", "output": "9"}),
+        ("Write a program that takes n and outputs its square.", "f", {"input": ["3"], "output": "9"}),
         ("Given n, print its square.", "f", {"input": "3", "output": 9}),
         ("Implement the square of n.", "f", {"input": "3\n", "output": "9\n"}),
         ("Implement the square of n.", "main", {"input": "3", "output": 9}),
@@ -134,21 +140,36 @@ def test_a_program_keeps_its_standard_input_if_the_row_names_a_function(prompt: 
 
 @pytest.mark.parametrize(
     ("prompt", "given"),
-    [("Write f(s). Do not read from stdin.", "abc"), ("Write f(a, b), which takes two and outputs their sum.", [1, 2])],
+    [
+        ("Write f(s). Do not read from stdin.", "abc"),
+        ("Write f(a, b), which takes two and outputs their sum.", [1, 2]),
+        ("Write f(a, b), which returns the sum. Do not include example usage or input() calls.", [1, 2]),
+        ("Write f(s), which returns the length. Avoid input().", "abc"),
+    ],
 )
 def test_a_function_is_called_although_its_prompt_speaks_of_input_or_output(prompt: str, given: Any) -> None:
     write_lines("p.jsonl", [{"prompt": prompt, "function_name": "f", "test_cases": [{"input": given, "output": 3}]}])
     assert not load_problems("p.jsonl").problems[0].cases
 
 
+def test_a_run_whose_lists_were_never_unpacked_resumes_and_is_judged_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_lines("p.jsonl", [{"id": "a", "prompt": "Write f(x) in Python. It also accepts n.", **OPTIONAL}])
+    write_answers(a=["def f(x, n=1): return x * n"] * 2)
+    with monkeypatch.context() as earlier:
+        earlier.setattr(function_cases, "_MAX_UNSTATED_PARAMETERS", 0)
+        assert passes(run(samples=1)[0]) == {"a": (1, 0)}
+    assert passes(run()[0]) == {"a": (2, 2)}
+
+
 def test_each_expected_text_may_spell_a_value() -> None:
     results = {"error": "error", "None": None, "3": 3, "0.33333333": 1 / 3, "1.20": "1.20"}
-    results |= {"[1,\n 2]": [1, 2], "1\n2": "1\n2"}
+    results |= {"[1,\n 2]": [1, 2], "1\n2": "1\n2", '"a,b"': '"a,b"'}
     cases = [{"input": f"is {text}", "output": text} for text in results]
     write_lines("p.jsonl", [{"id": "a", "prompt": "Write f(s) in Python.", "entry_point": "f", "tests": cases}])
-    write_answers(a=[f"def f(s): return {results | wrong}[s[3:]]" for wrong in ({}, {"0.33333333": 0.33})])
-    result, _ = run()
-    assert passes(result) == {"a": (2, 1)}
+    mistakes = ({}, {"0.33333333": 0.33}, {'"a,b"': "a,b"})
+    write_answers(a=[f"def f(s): return {results | wrong}[s[3:]]" for wrong in mistakes])
+    result, _ = run(samples=3)
+    assert passes(result) == {"a": (3, 1)}
     assert "in_process" not in [caveat.kind for caveat in result.caveats]
 
 

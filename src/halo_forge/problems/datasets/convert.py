@@ -193,6 +193,7 @@ def _judging_keys(
             origin,
             question,
             as_lists=shape.argument_lists,
+            may_unpack=tests.may_unpack,
             are_exact=tests.are_exact,
         )
         keys = {key: value for key, value in keys.items() if key != "entry_point"}

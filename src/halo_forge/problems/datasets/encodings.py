@@ -43,6 +43,7 @@ class RowTests:
         are_stdin: whether the inputs are under the key ``stdin``.
         statements: source code such as asserts, one item per test.
         keys: keys of halo-forge's own format, such as ``tests`` for a file of tests, or ``language``.
+        may_unpack: whether the list that is the only argument of each call may be its arguments instead.
     """
 
     pairs: tuple[tuple[Any, Any], ...] = ()
@@ -52,6 +53,7 @@ class RowTests:
     are_stdin: bool = field(default=False, compare=False)
     statements: tuple[str, ...] = ()
     keys: JSONObject = field(default_factory=dict)
+    may_unpack: bool = False
 
     def __bool__(self) -> bool:
         return bool(self.pairs or self.statements or self.keys.keys() & set(TEST_KEYS))

@@ -21,6 +21,7 @@ from halo_forge.problems.jsonl import DEFAULT_TOLERANCE
 from halo_forge.types import JSONObject
 
 _FUNCTION_KEYS = ("function_name", "function", "method_name", "entrypoint")
+_MAX_UNSTATED_PARAMETERS = 3
 _BRACKETS = re.compile(r"\[[^][]*\]|\([^()]*\)")
 _PARAMETER_LIST = r"\(((?:[^()]|\([^()]*\))*)\)"  # a default value may be a tuple
 _OPTIONAL_PARAMETER = re.compile(
@@ -77,19 +78,27 @@ def _assigned_values(given: Any, parameters: Sequence[str]) -> list[str]:
 def _with_single_arguments(tests: RowTests) -> RowTests:
     are_texts = all(isinstance(part, str) for pair in tests.pairs for part in pair)
     if are_texts and any(_is_literal(expected) for _, expected in tests.pairs):  # "2" may be a number or a string
+        has_bare_texts = not all(_is_literal(expected) for _, expected in tests.pairs)
         assertions = (
-            _equals_text_or_value(f"{tests.function}({given!r})", expected) for given, expected in tests.pairs
+            _equals_text_or_value(f"{tests.function}({given!r})", expected, keeps_quotes=has_bare_texts)
+            for given, expected in tests.pairs
         )
         return replace(tests, pairs=(), statements=tuple(assertions))
-    return replace(tests, pairs=tuple(([given], expected) for given, expected in tests.pairs), are_exact=True)
+
+    lengths = [len(given) if isinstance(given, list | tuple) else 0 for given, _ in tests.pairs]
+    may_unpack = min(lengths) == 1 and max(lengths) <= 1 + _MAX_UNSTATED_PARAMETERS
+    pairs = tuple(([given], expected) for given, expected in tests.pairs)
+    return replace(tests, pairs=pairs, are_exact=True, may_unpack=may_unpack)
 
 
-def _equals_text_or_value(call: str, expected: str) -> str:
+def _equals_text_or_value(call: str, expected: str, *, keeps_quotes: bool) -> str:
     """An assertion that the result is the text `expected`, or the value that it spells."""
     try:
         value = parse_literal(expected.strip())
     except Unreadable:
         return f"assert {call} == {expected!r}"
+    if isinstance(value, str):
+        return f"assert {call} == {expected!r}" if keeps_quotes else f"assert {call} in {(value, expected)!r}"
     if isinstance(value, float) and math.isfinite(value):
         return f"assert {call} == {expected!r} or abs({call} - {value!r}) <= {DEFAULT_TOLERANCE}"
     return assertion_of(call, expected)

@@ -112,13 +112,22 @@ def _as_text(value: Any) -> str:
 
 
 def keys_for_calls(
-    pairs: Pairs, function: str, starter: str, origin: str, question: str, *, as_lists: bool, are_exact: bool = False
+    pairs: Pairs,
+    function: str,
+    starter: str,
+    origin: str,
+    question: str,
+    *,
+    as_lists: bool,
+    are_exact: bool = False,
+    may_unpack: bool = False,
 ) -> JSONObject:
     """The problem's test keys for calls of a function or a method of ``Solution``, with one assert per call.
 
     Args:
         origin: lower-case text, such as a URL, that names the site that the problem is from.
         as_lists: whether a call given as text is one JSON list of arguments, instead of one argument per line.
+        are_exact, may_unpack: see `RowTests`.
     """
     is_leetcode = "codewars" not in origin and bool(re.search("leetcode|hackerrank|class Solution", origin + starter))
     if not function.isidentifier():
@@ -150,17 +159,21 @@ def keys_for_calls(
     if function in vars(builtins):  # such as ``sum``: import it explicitly, or the tests would call the built-in
         use_bare_function = f"from solution import {function} as _function; _is_method = False"
     max_error = tolerance.for_expected([expected for _, expected in calls], question, is_leetcode=is_leetcode)
-    setup = (  # `_helper` has the definitions of helpers/calls.py
+    setup = [  # `_helper` has the definitions of helpers/calls.py
         f"try: _function, _is_method = Solution().{function}, True",
         f"except (NameError, AttributeError): {use_bare_function}",
         f'_agrees = _helper["Calls"](_function, {"_is_method" if may_wrap else False}).agrees',
         *([f"_agrees.__self__.use_nodes({node_kinds!r}, ListNode, TreeNode)"] if any(node_kinds) else []),
         *(["_agrees.__self__.is_in_place = True"] if is_in_place else []),
         *([] if max_error is None else [f'_helper["allow_error"]({max_error!r})']),
-    )
+    ]
+    extra_helpers = [] if max_error is None else ["tolerance"]
+    if may_unpack and signature is None:
+        longest, result = max(calls, key=lambda call: len(call[0][0]))
+        setup.append(f'_agrees = _helper["fitted"](_agrees, {as_json(longest)!r}, {as_json(result)!r})')
+        extra_helpers.append("arguments")
     asserts = (f"assert _agrees({as_json(inputs)!r}, {as_json(expected)!r})" for inputs, expected in calls)
     preamble = _function_preamble([function]) + (_NODE_CLASSES if any(node_kinds) else "")
-    extra_helpers = () if max_error is None else ("tolerance",)
     return {"tests": build_suite("calls", setup, asserts, *extra_helpers), "preamble": preamble}
 
 
