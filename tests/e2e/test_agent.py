@@ -16,7 +16,6 @@ import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
 from e2e.test_run import schema
 from halo_forge.comparison.limited_episodes import is_same_agent
-from halo_forge.models.remote.engine import OpenAIEngine
 from support.agents import FIX, SECRET, Turn, bash, call, is_probe, project, said, scripted, step_number
 from support.exercises import write_exercise
 from support.serving import Act, Body, delta, error, serving, stream
@@ -246,14 +245,19 @@ def test_an_episode_does_not_wait_for_the_steps_of_another(halo: CommandLine) ->
     assert (answer.status, samples(halo)["quick"]["passed"]) == (0, True)
 
 
-def test_results_show_that_two_servers_had_the_same_weights(halo: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_results_show_that_two_servers_had_the_same_weights(halo: CommandLine) -> None:
+    def model(number: int, body: Body) -> Act:
+        if "logprobs" in body:
+            return Act({"choices": [{"text": "a", "logprobs": {"top_logprobs": [{"a": -0.5}]}}]})
+        return scripted({"": [FIX]})(number, body)
+
     halo.write("problems.jsonl", project("a"))
-    monkeypatch.chdir(halo.directory)
-    monkeypatch.setattr(OpenAIEngine, "fingerprint", lambda _: {"digest": "same"})
-    with serving(scripted({"": [FIX]})) as first, serving(scripted({"": [FIX]})) as second:
-        for name, server in (("a.json", first), ("b.json", second)):
-            hf.run(server.url, "problems.jsonl", agent=True, output=name)
-    assert is_same_agent(*(hf.Result.model_validate_json(Path(name).read_text()) for name in ("a.json", "b.json")))
+    results = []
+    with serving(model, owned_by="vllm") as first, serving(model, owned_by="vllm") as second:
+        for server in (first, second):
+            assert halo(*RUN, "-m", server.url, "--fresh").status == 0
+            results.append(hf.Result.model_validate_json((halo.directory / "r.json").read_text()))
+    assert is_same_agent(*results)
 
 
 def test_an_episode_stays_with_one_of_several_servers(halo: CommandLine) -> None:
