@@ -25,6 +25,7 @@ from halo_forge.types.languages import NAMES
 from halo_forge.types.problem import OtherReading
 from halo_forge.types.project import Project
 from halo_forge.verifiers.python.harness import with_harness
+from halo_forge.verifiers.readings import may_take_other_language
 
 _FORMAT_MARKER = {"format": "halo-forge"}
 _FLAGS = ("any_language", "limit_per_test")  # `Problem` fields that have no key in the JSONL format
@@ -51,7 +52,10 @@ def problem_of_keys(keys: JSONObject, record: Record, source: Source) -> Problem
         with convert_errors(msgspec.ValidationError, to=source.error, prefix=source.at(record)):
             problem = replace(problem, other_readings=msgspec.convert(readings, tuple[OtherReading, ...]))
     return replace(
-        problem, any_language=keys.get("any_language") is True, limit_per_test=keys.get("limit_per_test") is True
+        problem,
+        any_language=keys.get("any_language") is True,
+        limit_per_test=keys.get("limit_per_test") is True,
+        language_is_inferred=problem.language_is_inferred or keys.get("language_is_inferred") is True,
     )
 
 
@@ -93,6 +97,7 @@ def _problem_keys(problem: Problem, limits: Limits) -> JSONObject:
     defaults = Limits()
     keys: JSONObject = {
         "language": problem.language.value,
+        "language_is_inferred": may_take_other_language(problem),
         "prompt": problem.given_code(SampleForm.SOLUTION),
         "prompt_is_code": problem.prompt_starts_program,
         **{name: getattr(problem, name) for name in ("tests", "entry_point", "preamble", *_FLAGS)},

@@ -15,7 +15,7 @@ from halo_forge.errors import JudgeError, UserError
 from halo_forge.types import JSONObject, Problem
 from halo_forge.types.project import Project, Roles, Tree, is_safe_relative_path
 from halo_forge.verifiers.python.harness import with_harness
-from halo_forge.verifiers.readings import rival_languages
+from halo_forge.verifiers.readings import may_take_other_language
 
 
 def to_wire(problem: Problem) -> JSONObject:
@@ -30,7 +30,7 @@ def to_wire(problem: Problem) -> JSONObject:
     for name in ("own_work", "suffix", "in_process", "calls"):
         if fields[name] is None:
             del fields[name]
-    fields["language_is_inferred"] = bool(rival_languages(problem))  # otherwise no verdict depends on it
+    fields["language_is_inferred"] = may_take_other_language(problem)
     for name in ("for_training", "other_readings", "language_is_inferred"):
         if not fields[name]:
             del fields[name]

@@ -148,6 +148,11 @@ def _may_be_python_tests(problem: Problem) -> bool:
     return False
 
 
+def may_take_other_language(problem: Problem) -> bool:
+    """Whether a verdict can depend on `Problem.language_is_inferred`. If so, a copy for another judge must keep it."""
+    return bool(rival_languages(problem)) or _may_be_python_tests(problem)
+
+
 def _with_doubtful_language(problem: Problem, sample: Sample, verifier: Verifier) -> Problem:
     """Allow for an answer in one of the `rival_languages`. Raises `JudgeError` if the tests cannot run it."""
     if _may_be_python_tests(problem) and labelled_language(sample.text, problem.language) is Language.PYTHON:

@@ -125,6 +125,24 @@ def test_servers_and_exported_rows_keep_both_readings(judge: Judge) -> None:
         assert scores(judge, copy, FUNCTION, PROGRAM, "print(input())") == [1, 1, 0]
 
 
+@needs("node")
+@pytest.mark.parametrize(
+    ("keys", "answer", "score"),
+    [
+        ({"prompt": "f(n), like n * n in JavaScript.", "tests": "assert(f(3)==9)"}, f"```python\n{FUNCTION}```", 1),
+        ({"prompt": "Affiche 9, en Python.", "expected_output": "9"}, "```python\nprint(9)\n```", 1),
+        ({"prompt": "f(n), en Lua.", "tests": "assert(f(3) == 9)"}, "```lua\nfunction f(n) end\n```", None),
+    ],
+)
+def test_servers_and_exported_rows_keep_a_doubt_about_the_language(
+    judge: Judge, keys: Any, answer: str, score: Any
+) -> None:
+    problem = read_row(keys)
+    sent = WireProblem.model_validate_json(json.dumps(to_wire(problem))).whole_problem()
+    exported = {"prompt": problem.prompt, "ground_truth": ground_truth_of(problem, Limits())}
+    assert [scores(judge, copy, answer) for copy in (problem, sent, exported)] == [[score]] * 3
+
+
 def test_a_helpers_source_is_no_part_of_a_hash() -> None:
     problem = read_row(row("f(n)", [3], 9, "args", entry_point="f"))
     suite = with_harness(problem)

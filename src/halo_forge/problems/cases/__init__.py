@@ -40,8 +40,8 @@ def _reading(form: Form, problem: Problem) -> OtherReading:
         problem = replace(
             problem, cases=(), tests="", fault=f"the answer reads no input, so the tests may {form.fault}"
         )
-    parts: dict[str, Any] = vars(problem) | {"function": form.function, "needs_reference": form.needs_reference}
-    parts["is_offered"] = form.is_offered
+    of_form = {"function": form.function, "needs_reference": form.needs_reference, "is_offered": form.is_offered}
+    parts: dict[str, Any] = vars(problem) | of_form
     return OtherReading(**{field.name: parts[field.name] for field in fields(OtherReading)})
 
 
