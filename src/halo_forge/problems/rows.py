@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -31,7 +32,7 @@ from halo_forge.problems.code_prompts import code_in_message
 from halo_forge.problems.datasets import convert
 from halo_forge.problems.datasets.encodings import holds_tests, with_operations_as_input
 from halo_forge.problems.datasets.shapes import DEFAULT_SHAPE, SHAPES, Shape, first_value, is_for_a_trainer, shape_of
-from halo_forge.problems.datasets.unpack import is_source, to_plain
+from halo_forge.problems.datasets.unpack import Unreadable, decode_value, is_source, to_plain
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.findings import FileFinding, FindingCollector, asserts_in, is_test_file, is_test_key_name
 from halo_forge.problems.gaps import prefix_as_prompt
@@ -306,6 +307,16 @@ def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JS
         fields = extra | truth if isinstance(truth, dict) else extra
         return {key: value for key, value in fields.items() if key in JUDGING_KEYS}
     return {"ground_truth": truth, "extra_info": extra}
+
+
+def reference_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> str | None:
+    """The ``solution`` among the same arguments as those of `row_of`, which leaves it out."""
+    if isinstance(ground_truth, str) and '"solution"' in ground_truth:  # most have none, and may be megabytes
+        with suppress(Unreadable):
+            ground_truth = decode_value(ground_truth)
+
+    values = (part.get("solution") for part in (ground_truth, extra_info) if isinstance(part, Mapping))
+    return next((value for value in values if isinstance(value, str)), None)
 
 
 def has_tests(row: Mapping[str, Any]) -> bool:

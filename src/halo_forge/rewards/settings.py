@@ -55,9 +55,15 @@ class RewardSettings:
                 raise UserError(f"{name} is the text {quote(settings[name])}; give True or False")
         return cls(**settings, defaults={name: keywords[name] for name in keywords.keys() & _PROBLEM_KEYS})
 
-    def problem(self, row: Mapping[str, Any]) -> Problem:
-        """The problem of a row that has tests. Raises `UserError` if it is invalid, or an answer could forge a pass."""
+    def problem(self, row: Mapping[str, Any], reference: object = None) -> Problem:
+        """The problem of a row that has tests. Raises `UserError` if it is invalid, or an answer could forge a pass.
+
+        A column ``solution`` need not be code, so `reference` is read only if the cases have several meanings.
+        """
         problem = read_row(row, self.defaults)
+        if problem.other_readings and isinstance(reference, str) and reference.strip():
+            problem = read_row({**row, "solution": reference}, self.defaults)
+
         check_forgeable(problem, allow_in_process=self.allow_in_process)
         if runs_in_process(problem):
             if self.allow_in_process:

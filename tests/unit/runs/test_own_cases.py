@@ -212,6 +212,22 @@ def test_what_the_file_shows_is_said_first(
     assert caplog.text.count(warning) == 1
 
 
+@pytest.mark.parametrize(
+    ("reference", "expected"), [(FUNCTION, [1, 0]), ("It is n times n.", [0, 1]), ("", [0, 1]), (9, [0, 1])]
+)
+def test_rewards_let_the_reference_decide_what_cases_mean(
+    monkeypatch: pytest.MonkeyPatch, judge: Judge, reference: Any, expected: Any
+) -> None:
+    monkeypatch.setattr(rewards, "_shared_judge", lambda: judge)
+    answers = [FUNCTION, "def f(n): return [n * n]"]
+    truth = {"entry_point": "f", "test_cases": [{"input": [3], "output": [9]}]}
+    keys = truth | {"solution": reference}
+
+    assert rewards.code_reward(["f(n)"] * 2, answers, **{key: [value] * 2 for key, value in keys.items()}) == expected
+    for label in ((keys,), (json.dumps(keys),), (truth, {"solution": reference})):
+        assert [rewards.compute_score("squares", answer, *label) for answer in answers] == expected
+
+
 def test_the_model_is_told_the_order_of_named_arguments() -> None:
     problem = read_row(row("subtract", {"a": 3, "b": 1}, 2, about={"functionName": "minus"}))
     assert "`minus(a, b)`" in hint_for(problem)

@@ -39,6 +39,7 @@ from halo_forge.integrations.serve.sessions import COOKIE, Sessions
 from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, installed_version
 from halo_forge.models.wire.served.reading import RequestError
+from halo_forge.problems.rows import reference_of
 from halo_forge.problems.wire import WireProblem
 from halo_forge.rewards import answer_of, problem_of
 from halo_forge.rewards.episodes import answer_and_problem
@@ -356,7 +357,7 @@ class JudgeServer:
 
     async def _rewards(self, answers: list[str], labels: list[Any], prompts: Sequence[str | None]) -> list[float]:
         settings = RewardSettings(allow_in_process=self.allow_in_process)
-        problems = (settings.problem(problem_of(label)) for label in labels)
+        problems = (settings.problem(problem_of(label), reference_of(label)) for label in labels)
         pairs = list(map(answer_and_problem, answers, problems, prompts))
         verdicts = await self._judge_batch(
             "/get_reward", [code for code, _ in pairs], [problem for _, problem in pairs]
