@@ -15,6 +15,7 @@ from datetime import date
 from halo_forge._util.counting import counted
 from halo_forge._util.files import Record, Source, reject_nan
 from halo_forge.errors import ProblemFileError, closest, pluralise, quote
+from halo_forge.problems.cases.habits import with_habits_of_file
 from halo_forge.problems.characters import escape_invalid_characters, may_have_invalid_characters
 from halo_forge.problems.findings import FileFinding, FindingCollector, caveats_of
 from halo_forge.problems.ids import IdIndex, WantedIds, positional_id
@@ -256,7 +257,8 @@ def build_set(
     if full_set.dates and selection.shuffle is None and len(builder.chosen) == selection.limit:
         note = "--limit takes the first problems, which come from only a few contests; --shuffle 0 draws from all"
         full_set = replace(full_set, notes=(*full_set.notes, note))
-    return full_set.keeping(tuple(builder.problems[index] for index in selector.ordered(builder.chosen)))
+    by_position = dict(zip(builder.problems, full_set.problems, strict=True))
+    return full_set.keeping(tuple(by_position[position] for position in selector.ordered(builder.chosen)))
 
 
 class _SetBuilder:
@@ -351,7 +353,7 @@ class _SetBuilder:
             self._add(position, *self._waiting.pop(position))
         self.problems = dict(sorted(self.problems.items()))
 
-        problems, notes = tuple(self.problems.values()), list(self._source.notes)
+        problems, notes = with_habits_of_file(list(self.problems.values())), list(self._source.notes)
         if not problems and self.untested:
             raise self._source.invalid(
                 "no row has tests that can be read; docs/reference/datasets.md lists the shapes that can"

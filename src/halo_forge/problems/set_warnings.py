@@ -5,13 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from operator import attrgetter
 
 from halo_forge._util.facts import remembered
 from halo_forge.errors import first_few, pluralise
+from halo_forge.problems.cases.habits import apps_readings
 from halo_forge.problems.vacuous_tests import has_vacuous_test
 from halo_forge.solvers.naming import tested_names
 from halo_forge.types import Language, Problem
-from halo_forge.types.calls import OWN_SUITE_START, Calls
+from halo_forge.types.calls import OWN_SUITE_START
 from halo_forge.verifiers.readings import rival_languages
 
 STUB_PASSES = "a function that does nothing passes the tests"
@@ -35,16 +37,8 @@ def _has_doubtful_language(problem: Problem) -> bool:
 
 def _may_have_habits(problem: Problem, *, are_accepted: bool) -> bool:
     """Whether the values would mean something else in APPS, and no reference decides."""
-    if problem.solution is not None or (calls := problem.calls) is None:
-        return False
-
-    has_digit_keys = calls.is_python and any(re.search(r"\{'-?\d+':", call.arguments) for call in calls.cases)
-
-    def is_of_apps(other: Calls) -> bool:
-        return (has_digit_keys and not other.is_python) or calls.cases[0].expected == f"[{other.cases[0].expected}]"
-
-    reading = next((other for other in problem.other_readings if other.calls and is_of_apps(other.calls)), None)
-    return reading is not None and reading.needs_reference != are_accepted
+    readings = apps_readings(problem) if problem.solution is None else []
+    return bool(readings) and readings[0].needs_reference != are_accepted
 
 
 _CHECKS: dict[Callable[[Problem], bool], tuple[str, str]] = {
@@ -52,6 +46,10 @@ _CHECKS: dict[Callable[[Problem], bool], tuple[str, str]] = {
     _has_doubtful_language: (
         "the prompt names only another language than the one that is assumed",
         "state it with --key language=NAME",
+    ),
+    attrgetter("function_is_guessed"): (
+        "the prompt shows several functions, and the tests call the first one",
+        "if they should call another, name it with --key entry_point=KEY",
     ),
     _may_call_other_language: (
         "the row shows a function, but only Python's can be called, so an answer that reads no input gets no verdict",

@@ -34,7 +34,7 @@ def to_wire(problem: Problem) -> JSONObject:
     for name in ("for_training", "other_readings", "language_is_inferred"):
         if not fields[name]:
             del fields[name]
-    for name in ("metadata", "group", "shared_characters", "prompt_tokens"):
+    for name in ("metadata", "group", "shared_characters", "prompt_tokens", "function_is_guessed"):
         del fields[name]  # no verdict depends on them
     fields["prompt_is_code"] |= fields.pop("prompt_seems_code")  # a judge treats them alike
     if not problem.is_tree:

@@ -13,6 +13,7 @@ from functools import cache
 from typing import Any
 
 from halo_forge.models.base import SamplingSettings
+from halo_forge.problems.cases.habits import with_apps_readings
 from halo_forge.solvers.naming import name_hint
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.tasks.registry import kind_of
@@ -29,6 +30,7 @@ LABELS = frozenset(
         "submissions",
         "shared_characters",
         "language_is_inferred",
+        "function_is_guessed",
         "fault",  # such a problem gets no verdict, and the reason may be this machine
     }
 )
@@ -43,11 +45,15 @@ def verdict_digest(problem: Problem) -> str:
     return _digest(problem.hash, _given_fields(problem, LABELS | _COVERED_BY_HASH))
 
 
-def single_reading_digests(problem: Problem) -> set[str]:
-    """What `verdict_digest` was in the versions that kept only one reading of a row; empty if it has only one."""
-    readings = (None, *problem.other_readings) if problem.other_readings else ()
+def earlier_verdict_digests(problem: Problem) -> set[str]:
+    """What `verdict_digest` was in the versions that accepted fewer readings of a row; empty if it has only one."""
+    if not problem.other_readings:
+        return set()
+
     hashes = (problem.hash, *problem.other_hashes)
-    return {verdict_digest(one) for one in map(problem.read_as, readings) if one.hash in hashes}
+    alone = (one for one in map(problem.read_as, (None, *problem.other_readings)) if one.hash in hashes)
+    stricter = with_apps_readings(problem, needs_reference=True)
+    return {verdict_digest(one) for one in (*alone, stricter) if one.other_readings != problem.other_readings}
 
 
 def prompt_digest(problem: Problem, settings: SamplingSettings, *, is_agent: bool) -> str:

@@ -287,6 +287,7 @@ class Problem:
         language_is_inferred: whether nothing but the prompt or a default decided `language`; --verifier may change it.
         calls: the cases of a function, for which the judge generates the suite. `tests` then only shows them.
         other_readings: what else the row's cases may mean; see `halo_forge.verifiers.readings`. They are not hashed.
+        function_is_guessed: whether the tests call the first of several functions that the prompt mentions.
     """
 
     id: str
@@ -333,6 +334,7 @@ class Problem:
     language_is_inferred: bool = field(default=False, compare=False)
     calls: Calls | None = None
     other_readings: tuple[OtherReading, ...] = ()
+    function_is_guessed: bool = field(default=False, compare=False)
 
     @property
     def prompt_starts_program(self) -> bool:
@@ -424,6 +426,10 @@ class Problem:
         """The problem with only this reading, or with only its first one."""
         names = () if reading is None else {f.name for f in fields(reading)} & {f.name for f in fields(self)}
         return replace(self, other_readings=(), **{name: getattr(reading, name) for name in names})
+
+    def with_readings(self, other_readings: tuple[OtherReading, ...]) -> Problem:
+        """A copy of the problem with these `other_readings`."""
+        return self._with(other_readings=other_readings)
 
     @property
     def other_hashes(self) -> tuple[str, ...]:

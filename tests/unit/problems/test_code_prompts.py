@@ -113,7 +113,7 @@ HASHED_AS_WORK = {"instance", "own_work"}
 NOT_HASHED = {
     "category", "difficulty", "concept", "solution", "solution_form", "submissions", "fault", "texts", "history",
     "wants_errors", "metadata", "prompt_seems_code", "group", "shared_characters", "prompt_tokens", "for_training",
-    "language_is_inferred", "other_readings",
+    "language_is_inferred", "other_readings", "function_is_guessed",
 }  # fmt: skip
 
 

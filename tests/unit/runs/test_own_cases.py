@@ -16,6 +16,7 @@ from halo_forge.comparison.checks import _problem_differences
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import ground_truth_of
 from halo_forge.problems.rows import read_row
+from halo_forge.problems.set_warnings import findings_in
 from halo_forge.problems.wire import WireProblem, to_wire
 from halo_forge.rewards.row_warnings import RowWarnings
 from halo_forge.runs.dry_run import dry_run
@@ -333,10 +334,11 @@ def test_a_run_that_took_such_tests_for_python_resumes_and_compares(monkeypatch:
     ("problem", "expected"),
     [
         (row("f(x)", [{"1": [1]}], 7, "args"), [1, 1]),
-        (row("f(x)", [{"1": [2], "7": []}], 7), [1, 1]),
-        (row("f(x)", [{"1": [2], "7": []}], 7, "args"), [1, 0]),
-        (row("f(x)", [{"1": [2]}], 7), [1, 0]),
-        (row("f(x)", [{"1": [1]}], 7, solution="def f(x): return 7"), [1, 0]),
+        (row("f(x)", [{"1": [2], "7": []}], 7, "args"), [1, 1]),
+        (row("f(x)", [{"1": [2]}], 7, "args"), [1, 0]),
+        (row("f(x)", [{"1": [2]}], 7), [1, 1]),
+        (row("f(x)", [{"1": [1]}], 7, solution="def f(x): return len(x) * 7"), [1, 1]),
+        (row("f(x)", [{"1": [1]}], 7, solution="def f(x): return x['1'][0] * 7"), [1, 0]),
         (row("f(x)", [{"1": ["1"]}], 7), [1, 0]),
         (row("f(x: dict[str, list])", [{"1": [1]}], 7), [1, 0]),
     ],
@@ -345,10 +347,69 @@ def test_keys_of_digits_may_be_the_integers_that_json_lacks(judge: Judge, proble
     assert scores(judge, problem, *(f"def f(x): return x[{key!r}] and 7" for key in ("1", 1))) == expected
 
 
-@pytest.mark.parametrize(("head", "count", "score"), [("f(n)", 4, 1), ("f(n)", 3, 0), ("f(n) -> list", 4, 0)])
+@pytest.mark.parametrize(
+    ("head", "count", "score"),
+    [("f(n)", 4, 1), ("f(n)", 3, 0), ("f(n) -> list", 4, 0), ("f(n: int | dict[str, int])", 4, 1)],
+)
 def test_many_results_of_one_item_may_be_wrapped(judge: Judge, head: str, count: int, score: int) -> None:
     problem = {"prompt": f"Python: {head}", "test_cases": [{"input": [n], "output": [n * n]} for n in range(count)]}
     assert scores(judge, problem, "def f(n): return [n * n]", FUNCTION, "def f(n): return n") == [1, score, 0]
+
+
+def squares(count: int, head: str = "f(n)") -> list[dict[str, Any]]:
+    return [row(head, [n], [n * n], id=str(n)) for n in range(2, 2 + count)]
+
+
+@pytest.mark.parametrize(
+    ("rows", "score"),
+    [
+        (squares(4), 1),
+        ([*squares(3), row("f(n) -> int", [1], [1])], 1),
+        (squares(3), 0),
+        (squares(4, "f(n) -> list"), 0),
+        ([*squares(4), row("f(n)", [1], [1, 1])], 0),
+    ],
+)
+def test_a_whole_file_of_results_with_one_item_may_be_wrapped(judge: Judge, rows: Any, score: int) -> None:
+    write_lines("p.jsonl", rows)
+    (first,) = load_problems("p.jsonl", limit=1).problems
+    assert scores(judge, first, "def f(n): return [n * n]", FUNCTION, "def f(n): return n") == [1, score, 0]
+
+
+def test_a_run_that_needed_a_reference_for_wrapped_results_resumes(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_lines("p.jsonl", squares(4))
+    write_answers(**{one["id"]: [FUNCTION, "def f(n): return n**2"] for one in squares(4)})
+    with monkeypatch.context() as earlier:
+        earlier.setattr("halo_forge.problems.base.with_habits_of_file", tuple)
+        assert set(passes(run(samples=1)[0]).values()) == {(1, 0)}
+
+    assert set(passes(run()[0]).values()) == {(2, 1)}
+    assert set(passes(run(rejudge=True)[0]).values()) == {(2, 2)}
+
+
+@pytest.mark.parametrize(
+    ("prompt", "is_guessed"),
+    [
+        ("F(0) = 0, F(1) = 1, F(n) = F(n-1) + F(n-2). Write a Python function f(n).", False),
+        ("Let `C(n) = n * n`. Write a Python function `f(n)`.", False),
+        ("Let g(n) = n / 2. Write a Python function f(n) that counts how often g applies.", False),
+        ("There is a sequence a(n) = 2 * a(n-1). Write a Python function f(n).", False),
+        ("Write a Python function f(n) without sorted(xs).", False),
+        ("def f(n):\n    # Use g(n).", False),
+        ("Write a Python function f(n) with a helper g(n).", True),
+    ],
+)
+def test_the_tests_call_no_formula_and_a_choice_between_functions_is_shown(prompt: str, is_guessed: bool) -> None:
+    problem = read_row(row("", [3], 9, prompt=prompt))
+    assert problem.calls is not None
+    assert problem.calls.function == "f"
+    assert any("several functions" in what for what, _, _ in findings_in([problem])) == is_guessed
+    assert not list(findings_in([read_row(row("", [3], 9, prompt=prompt, entry_point="f"))]))
+
+
+def test_a_program_for_a_recurrence_has_to_print_the_right_output(judge: Judge) -> None:
+    problem = row("", 3, 9, prompt="f(0) = 0, f(n) = f(n-1) + 2n - 1. Read n in Python, and print f(n).")
+    assert scores(judge, problem, PROGRAM, f"{FUNCTION}print('f =', f(int(input())))") == [1, 0]
 
 
 @pytest.mark.parametrize(

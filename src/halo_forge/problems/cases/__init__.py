@@ -4,8 +4,8 @@ The evidence counts in this order: the keys of the cases, which ``--key`` can se
 values; and its reference. If both readings remain, `halo_forge.verifiers.readings` lets each answer's form decide. A
 prompt counts only for the code in it, such as a signature, and never for its wording.
 
-`signatures` finds the function, `values` reads its arguments, `operations` reads the cases of a class, and `assertions`
-reads cases that are written as code.
+`signatures` finds the function, `values` reads its arguments, `operations` reads the cases of a class, `assertions`
+reads cases that are written as code, and `habits` looks for APPS's notation in a whole file.
 """
 
 from __future__ import annotations
@@ -32,6 +32,8 @@ def problem_of(cases: Cases, build: Callable[[Form], Problem]) -> Problem:
     """The problem that `build` makes of the likeliest form, with the others as its `Problem.other_readings`."""
     first, *others = _forms(cases)
     problem = build(first)
+    if first.calls and not first.calls.methods and signatures.is_first_of_several(first.calls.function, cases):
+        problem = replace(problem, function_is_guessed=True)
     return replace(problem, other_readings=tuple(_reading(form, build(form)) for form in others)) if others else problem
 
 

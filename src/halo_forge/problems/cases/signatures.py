@@ -47,12 +47,9 @@ def shown_function(cases: Cases) -> str | None:
     if len(of_starter := _DEFINITION.findall(cases.starter)) == 1:
         return str(of_starter[0])
 
-    mentioned = list(dict.fromkeys(_MENTION.findall(cases.prompt)))[:_MAX_CANDIDATES]
-    with_parameters = [name for name in mentioned if signature_of(name, cases).names]
-    # A prompt may also forbid sorted(xs), or define F(n) = sqrt(n).
-    outside = set(_MENTION.findall(_RIGHT_HAND_SIDE.sub("", cases.prompt)))
-    with_parameters.sort(key=lambda name: (name in vars(builtins), name not in outside, is_formula(name, cases)))
-    shown: list[str] = [*reversed(_DEFINITION.findall(cases.prompt)), *with_parameters]  # helpers come first in code
+    doubts = _doubts_about_mentions(cases)
+    mentioned = sorted(doubts, key=lambda name: doubts[name])
+    shown: list[str] = [*reversed(_DEFINITION.findall(cases.prompt)), *mentioned]  # helpers come first in code
     quoted = [name for name in _CODE_SPAN.findall(cases.prompt) if name not in vars(builtins)]
     if defined := [name for name in cases.reference_names if name != "main"]:
         outermost = [name for name in defined if len(re.findall(rf"\b{name}\b", cases.reference_code)) == 1]
@@ -64,13 +61,38 @@ def shown_function(cases: Cases) -> str | None:
     return next(iter([*shown, *of_other_keys, *([] if are_texts else quoted)]), None)
 
 
+def is_first_of_several(function: str, cases: Cases) -> bool:
+    """Whether only its place in the prompt has made `function` the `shown_function`."""
+    if named_function(cases) or cases.reference_names or signature_of(function, cases).definition:
+        return False
+    doubts = _doubts_about_mentions(cases)
+    return list(doubts.values()).count(doubts.get(function, ())) > 1
+
+
+def _doubts_about_mentions(cases: Cases) -> dict[str, tuple[bool, ...]]:
+    """The functions that the prompt mentions with parameters, each with the reasons against it, the strongest first."""
+    mentioned = list(dict.fromkeys(_MENTION.findall(cases.prompt)))[:_MAX_CANDIDATES]
+    # A prompt may also forbid sorted(xs), or define F(n) = sqrt(n).
+    outside = set(_MENTION.findall(_RIGHT_HAND_SIDE.sub("", cases.prompt)))
+    return {
+        name: (name in vars(builtins), name not in outside, _starts_equation(name, cases.prompt))
+        for name in mentioned
+        if signature_of(name, cases).names
+    }
+
+
 def is_formula(function: str, cases: Cases) -> bool:
     """Whether the prompt introduces the function with an equation, as in ``f(n) = 2n``, and never as a name or code."""
-    name = re.escape(function)
-    first = re.search(rf"\b{name}{_PARAMETER_LIST}( *=(?![=>]))?", cases.prompt)
-    if first is None or first[2] is None or not _names_in(first[1]):
+    if not _starts_equation(function, cases.prompt) or signature_of(function, cases).definition:
         return False
-    return not (signature_of(function, cases).definition or re.search(rf"`{name}\b|\b{name}\b(?!\()", cases.prompt))
+    name = re.escape(function)
+    return re.search(rf"`{name}\b|\b{name}\b(?!\()", cases.prompt) is None
+
+
+def _starts_equation(function: str, prompt: str) -> bool:
+    """Whether ``=`` follows the function's first mention with parameters. Base cases such as ``f(0)`` have none."""
+    mentions = re.findall(rf"\b{re.escape(function)}{_PARAMETER_LIST}( *=(?![=>]))?", prompt)
+    return next((bool(equals) for parameters, equals in mentions if _names_in(parameters)), False)
 
 
 def signature_of(function: str, cases: Cases) -> Signature:

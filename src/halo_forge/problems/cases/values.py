@@ -215,12 +215,10 @@ def _calls(pairs: judging.Pairs, function: str, cases: Cases, signature: Signatu
 
 
 def _is_open(likely: Calls, other: Calls, pairs: judging.Pairs, cases: Cases, signature: Signature) -> bool:
-    """Whether the values themselves suggest APPS's reading, `other`, where nothing better can decide."""
-    if cases.reference_names or _STRING_KEYS.search(signature.parameters):
-        return False
+    """Whether the values themselves suggest APPS's reading, `other`, so that it needs no reference."""
     if literal_or_text(likely.cases[0].expected) == [literal_or_text(other.cases[0].expected)]:
         return len(pairs) >= _MIN_WRAPPED_CASES and not signature.returns
-    if not likely.is_python:
+    if not likely.is_python or _STRING_KEYS.search(signature.parameters):
         return False
 
     # JSON has no integer keys. But a graph's nodes, or the key to look up, also occur as values.
@@ -228,9 +226,10 @@ def _is_open(likely: Calls, other: Calls, pairs: judging.Pairs, cases: Cases, si
     keys = {
         key for one in objects if all(isinstance(key, str) and _INTEGER.fullmatch(key) for key in one) for key in one
     }
-    if not keys or not keys.isdisjoint(_scalars(pairs)):
+    values = set(_scalars(pairs))
+    if not keys or not keys.isdisjoint(values):
         return False
-    return not set(map(parse_literal, keys)).isdisjoint(_scalars(cases.inputs if cases.are_arguments else pairs))
+    return not cases.are_arguments or not values.isdisjoint(map(parse_literal, keys))
 
 
 def _scalars(value: Any) -> Iterator[str | int]:
