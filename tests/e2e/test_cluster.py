@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 import signal
@@ -146,9 +147,14 @@ def test_a_stopped_run_leaves_nothing_and_goes_on_with_or_without_the_cluster(
     started = cluster.start("halo-forge", *command, "--cluster", ADDRESS, directory=halo.directory, output=output)
     wait_for_verdicts(started, samples, 50)
     assert started.poll() is None, output.read_text()
+    passed = {line for line in samples.read_text().splitlines()[:50] if json.loads(line)["passed"]}
     stop_and_find_nothing_left(cluster, started, how)
+
     judged = samples.read_text().splitlines()
-    assert 50 <= len(judged) < 300
+    assert passed
+    assert passed <= set(judged)  # a stop withdraws only the latest failures
+    assert len(judged) < 300
+
     assert cluster.halo(halo.directory, *command, *then).status == 0
     assert samples.read_text().splitlines()[: len(judged) - 1] == judged[:-1]  # nothing was judged again
     assert len(samples.read_text().splitlines()) == 300
