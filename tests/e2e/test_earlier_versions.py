@@ -211,8 +211,13 @@ def test_a_training_of_version_1_2_resumes_with_its_token_limit(old: CommandLine
 def test_a_training_of_version_1_1_resumes(old: CommandLine) -> None:
     """Its first cycle is complete, and it was stopped when the second one started to train."""
     halo = CommandLine(old.directory / SEVENTH)
-    kept = ("baseline.samples.jsonl", "cycle_2/samples.samples.jsonl", "cycle_2/examples.jsonl")
+    kept = ("cycle_2/samples.samples.jsonl", "cycle_2/examples.jsonl")
     before = [halo.lines(f"training/{name}") for name in kept]
+
+    def baseline(*keys: str) -> list[list[object]]:
+        return sorted([line[key] for key in keys] for line in halo.lines("training/baseline.samples.jsonl"))
+
+    answers = baseline("problem_id", "index", "text", "seed", "outcome")
     options = (
         "--model model --prompts numbers.jsonl --cycles 2 --samples 2 --train-samples 4 --per-problem 1 --max-tokens 8 "
         "--dev-share 0 --epochs 2 --batch-size 1 --rank 2 --engine transformers --output training"
@@ -220,5 +225,7 @@ def test_a_training_of_version_1_1_resumes(old: CommandLine) -> None:
     answer = halo("benchmark", "full", *options.split(), timeout=800)
     assert answer.status == 0, answer.err
     assert [halo.lines(f"training/{name}") for name in kept] == before
+    assert baseline("problem_id", "index", "text", "seed", "outcome") == answers
+    assert baseline("judge_revision") == [[JUDGE_REVISION]] * len(answers)  # the same judge as the final test's
     assert [cycle["drawn"]["generated"] for cycle in halo.json("training/summary.json")["cycles"]] == [24, 24]
     assert "an earlier release" in halo.json("training/summary.json")["greedy_skipped"]

@@ -29,7 +29,7 @@ from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.judge import Judge
 from halo_forge.judge.client import default_workers
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
-from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, reference_of, row_of
+from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, row_of
 from halo_forge.rewards.episodes import Text, answer_and_problem
 from halo_forge.rewards.opened_thinking import add_opening_thinking_tag
 from halo_forge.rewards.queries import answer_of
@@ -44,7 +44,7 @@ _log = logging.getLogger(__name__)
 
 _MAX_UNJUDGED_SHARE = 0.05  # share of answers without a verdict, above which a warning says why
 # Columns that do not affect a verdict. They are dropped, because a data set may use these names for something else.
-_IGNORED_COLUMNS = (FORMAT.keys - JUDGING_KEYS - {"solution"}) | {"completion_ids", "environments"}
+_IGNORED_COLUMNS = (FORMAT.keys - JUDGING_KEYS) | {"completion_ids", "environments"}
 _DROPPED_IF_EMPTY = set(TEST_KEYS) - {"expected_output"}
 _VERL_CODE_SOURCES = ("apps", "codecontests", "codeforces", "taco")  # verl would run these without a sandbox
 _judge_lock = threading.Lock()
@@ -120,7 +120,7 @@ def reward_func(queries: Sequence[str], prompts: Sequence[str], labels: Sequence
 
     answers = [answer_of(query, prompt) for query, prompt in zip(queries, prompts, strict=True)]
     try:
-        batch = _Batch.of(answers, [_row_of(label) for label in labels], RewardSettings.of(keywords), prompts)
+        batch = _Batch.of(answers, [row_of(label) for label in labels], RewardSettings.of(keywords), prompts)
         batch.judge_all(retry=True)
         rewards = torch.tensor([batch.required_reward(row) for row in range(len(answers))])
     except (UserError, JudgeError) as error:
@@ -135,7 +135,7 @@ async def custom_rm(args: Any, sample: Any, **keywords: Any) -> float | list[flo
     A sample's label is like `compute_score`'s ``ground_truth``, and its metadata like ``extra_info``.
     """
     samples = sample if isinstance(sample, list) else [sample]
-    rows = [_row_of(item.label, item.metadata) for item in samples]
+    rows = [row_of(item.label, item.metadata) for item in samples]
     prompts = [getattr(item, "prompt", None) for item in samples]
     batch = _Batch.of([item.response for item in samples], rows, RewardSettings.of(keywords), prompts)
     await batch.ajudge_all(retry=True)
@@ -164,12 +164,11 @@ class _Batch:
         settings: RewardSettings,
         prompts: Sequence[Text | None],
     ) -> _Batch:
-        batch = cls([{key: value for key, value in row.items() if key != "solution"} for row in rows], settings)
-        for position, (episode, row, prompt) in enumerate(zip(episodes, batch.rows, prompts, strict=True)):
+        batch = cls(rows, settings)
+        for position, (episode, row, prompt) in enumerate(zip(episodes, rows, prompts, strict=True)):
             if has_tests(row):
                 tagged_episode = add_opening_thinking_tag(episode, prompt, settings.thinking_opened)
-                problem = settings.problem(row, rows[position].get("solution"))
-                answer, problem = answer_and_problem(tagged_episode, problem, prompt)
+                answer, problem = answer_and_problem(tagged_episode, settings.problem(row), prompt)
                 batch.answers[position], batch.problems[position] = answer, problem
         return batch
 
@@ -285,10 +284,6 @@ def _is_column(values: object) -> bool:
     return not isinstance(values, str | Mapping) and hasattr(values, "__len__") and hasattr(values, "__getitem__")
 
 
-def _row_of(truth: Any, extra: Mapping[str, Any] | None = None) -> JSONObject:
-    return row_of(truth, extra) | {"solution": reference_of(truth, extra)}
-
-
 def _verl_rewards(
     sources: Sequence[str | None],
     episodes: Sequence[Text],
@@ -296,7 +291,7 @@ def _verl_rewards(
     extras: Sequence[Mapping[str, Any] | None],
     settings: RewardSettings,
 ) -> list[float]:
-    rows = [_row_of(truth, extra) for truth, extra in zip(truths, extras, strict=True)]
+    rows = [row_of(truth, extra) for truth, extra in zip(truths, extras, strict=True)]
     batch = _Batch.of(episodes, rows, settings, prompts=[None] * len(rows))
     batch.judge_all(retry=True)
     rewards = []

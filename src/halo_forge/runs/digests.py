@@ -13,7 +13,6 @@ from functools import cache
 from typing import Any
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.problems.cases.habits import with_apps_readings
 from halo_forge.solvers.naming import name_hint
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.tasks.registry import kind_of
@@ -30,7 +29,6 @@ LABELS = frozenset(
         "submissions",
         "shared_characters",
         "language_is_inferred",
-        "function_is_guessed",
         "fault",  # such a problem gets no verdict, and the reason may be this machine
     }
 )
@@ -45,15 +43,11 @@ def verdict_digest(problem: Problem) -> str:
     return _digest(problem.hash, _given_fields(problem, LABELS | _COVERED_BY_HASH))
 
 
-def earlier_verdict_digests(problem: Problem) -> set[str]:
-    """What `verdict_digest` was in the versions that accepted fewer readings of a row; empty if it has only one."""
-    if not problem.other_readings:
-        return set()
-
+def single_reading_digests(problem: Problem) -> set[str]:
+    """What `verdict_digest` was in the versions that kept only one reading of a row; empty if it has only one."""
+    readings = (None, *problem.other_readings) if problem.other_readings else ()
     hashes = (problem.hash, *problem.other_hashes)
-    alone = (one for one in map(problem.read_as, (None, *problem.other_readings)) if one.hash in hashes)
-    stricter = with_apps_readings(problem, needs_reference=True)
-    return {verdict_digest(one) for one in (*alone, stricter) if one.other_readings != problem.other_readings}
+    return {verdict_digest(one) for one in map(problem.read_as, readings) if one.hash in hashes}
 
 
 def prompt_digest(problem: Problem, settings: SamplingSettings, *, is_agent: bool) -> str:

@@ -21,7 +21,7 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.humaneval import IMPLICIT_USING
-from halo_forge.runs.digests import earlier_verdict_digests, verdict_digest
+from halo_forge.runs.digests import single_reading_digests, verdict_digest
 from halo_forge.runs.identity import (
     VERSION_SEPARATOR,
     problem_hashes,
@@ -107,7 +107,7 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
 
     # Version 1.5 kept one reading of a row, and did not always tell the model the function's name, which is hashed.
     same = [problem for problem in problems.problems if before.hashes.get(problem.id) == problem.hash]
-    judged = {p.id: verdict_digest(p) for p in same if before.judged.get(p.id) in earlier_verdict_digests(p)}
+    judged = {p.id: verdict_digest(p) for p in same if before.judged.get(p.id) in single_reading_digests(p)}
     called = {problem.id for problem in same if problem.calls is not None or problem.other_readings}
     if called and not _may_predate_told_names(files, stored):
         called = set()

@@ -17,7 +17,7 @@ from halo_forge.errors import pluralise
 from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.models.directories import Checkpoint, has_whole_weights
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
-from halo_forge.runs.digests import earlier_verdict_digests, verdict_digest
+from halo_forge.runs.digests import single_reading_digests, verdict_digest
 from halo_forge.runs.earlier_versions import settings_in_version
 from halo_forge.runs.identity import prompt_hash
 from halo_forge.sandbox.base import comparable_tier
@@ -73,7 +73,7 @@ def changed_problems(stored: ProblemsRecord, requested: ProblemsRecord) -> list[
 def is_judged_alike(problem: Problem, stored: ProblemsRecord) -> bool:
     """Whether a run's verdicts for a problem, if it has any, are those of `problem` as it is now."""
     if (digest := stored.judged.get(problem.id)) is not None:
-        return digest == verdict_digest(problem) or digest in earlier_verdict_digests(problem)
+        return digest == verdict_digest(problem) or digest in single_reading_digests(problem)
     return stored.hashes.get(problem.id) in (None, problem.hash)
 
 
