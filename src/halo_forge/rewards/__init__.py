@@ -29,7 +29,7 @@ from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.judge import Judge
 from halo_forge.judge.client import default_workers
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
-from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, row_of
+from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, reference_of, row_of
 from halo_forge.rewards.episodes import Text, answer_and_problem
 from halo_forge.rewards.opened_thinking import add_opening_thinking_tag
 from halo_forge.rewards.queries import answer_of
@@ -43,7 +43,7 @@ __all__ = ["answer_of", "async_code_reward", "code_reward", "compute_score", "cu
 _log = logging.getLogger(__name__)
 
 _MAX_UNJUDGED_SHARE = 0.05  # share of answers without a verdict, above which a warning says why
-# Columns that do not affect a verdict. They are dropped, because a data set may use these names for something else.
+# Columns that do not make the problem. They are dropped, because a data set may use these names for something else.
 _IGNORED_COLUMNS = (FORMAT.keys - JUDGING_KEYS) | {"completion_ids", "environments"}
 _DROPPED_IF_EMPTY = set(TEST_KEYS) - {"expected_output"}
 _VERL_CODE_SOURCES = ("apps", "codecontests", "codeforces", "taco")  # verl would run these without a sandbox
@@ -120,7 +120,7 @@ def reward_func(queries: Sequence[str], prompts: Sequence[str], labels: Sequence
 
     answers = [answer_of(query, prompt) for query, prompt in zip(queries, prompts, strict=True)]
     try:
-        batch = _Batch.of(answers, [row_of(label) for label in labels], RewardSettings.of(keywords), prompts)
+        batch = _Batch.from_labels(answers, [(label, None) for label in labels], RewardSettings.of(keywords), prompts)
         batch.judge_all(retry=True)
         rewards = torch.tensor([batch.required_reward(row) for row in range(len(answers))])
     except (UserError, JudgeError) as error:
@@ -135,9 +135,9 @@ async def custom_rm(args: Any, sample: Any, **keywords: Any) -> float | list[flo
     A sample's label is like `compute_score`'s ``ground_truth``, and its metadata like ``extra_info``.
     """
     samples = sample if isinstance(sample, list) else [sample]
-    rows = [row_of(item.label, item.metadata) for item in samples]
+    labels = [(item.label, item.metadata) for item in samples]
     prompts = [getattr(item, "prompt", None) for item in samples]
-    batch = _Batch.of([item.response for item in samples], rows, RewardSettings.of(keywords), prompts)
+    batch = _Batch.from_labels([item.response for item in samples], labels, RewardSettings.of(keywords), prompts)
     await batch.ajudge_all(retry=True)
     rewards = [batch.required_reward(row) for row in range(len(samples))]
     for row, item in enumerate(samples):
@@ -163,14 +163,27 @@ class _Batch:
         rows: Sequence[JSONObject],
         settings: RewardSettings,
         prompts: Sequence[Text | None],
+        references: Sequence[object],
     ) -> _Batch:
         batch = cls(rows, settings)
         for position, (episode, row, prompt) in enumerate(zip(episodes, rows, prompts, strict=True)):
             if has_tests(row):
                 tagged_episode = add_opening_thinking_tag(episode, prompt, settings.thinking_opened)
-                answer, problem = answer_and_problem(tagged_episode, settings.problem(row), prompt)
-                batch.answers[position], batch.problems[position] = answer, problem
+                problem = settings.problem(row, references[position])
+                batch.answers[position], batch.problems[position] = answer_and_problem(tagged_episode, problem, prompt)
         return batch
+
+    @classmethod
+    def from_labels(
+        cls,
+        episodes: Sequence[Text],
+        labels: Sequence[tuple[Any, Mapping[str, Any] | None]],
+        settings: RewardSettings,
+        prompts: Sequence[Text | None],
+    ) -> _Batch:
+        """The batch of a trainer that passes a ground truth, and perhaps further fields, for each answer."""
+        rows = [row_of(truth, extra) for truth, extra in labels]
+        return cls.of(episodes, rows, settings, prompts, [reference_of(truth, extra) for truth, extra in labels])
 
     @classmethod
     def from_columns(cls, prompts: Sequence[Text], completions: Sequence[Text], keywords: Mapping[str, Any]) -> _Batch:
@@ -179,7 +192,7 @@ class _Batch:
         settings = RewardSettings.of({name: keywords[name] for name in keywords.keys() - columns.keys()})
         used_columns = {name: columns[name] for name in columns.keys() - _IGNORED_COLUMNS} | {"prompt": prompts}
         rows = [_row_at(used_columns, position) for position in range(len(completions))]
-        batch = cls.of(completions, rows, settings, prompts)
+        batch = cls.of(completions, rows, settings, prompts, columns.get("solution", [None] * len(rows)))
         if not batch.problems and not columns.keys() & TEST_COLUMNS:
             # Probably a misspelt column name, which would silently leave every row without a reward.
             names = ", ".join(map(quote, sorted(columns))) or "none"
@@ -291,8 +304,8 @@ def _verl_rewards(
     extras: Sequence[Mapping[str, Any] | None],
     settings: RewardSettings,
 ) -> list[float]:
-    rows = [row_of(truth, extra) for truth, extra in zip(truths, extras, strict=True)]
-    batch = _Batch.of(episodes, rows, settings, prompts=[None] * len(rows))
+    labels = list(zip(truths, extras, strict=True))
+    batch = _Batch.from_labels(episodes, labels, settings, prompts=[None] * len(labels))
     batch.judge_all(retry=True)
     rewards = []
     for row, source in enumerate(sources):

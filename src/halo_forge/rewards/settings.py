@@ -9,6 +9,7 @@ from functools import cache
 from typing import Any
 
 from halo_forge.errors import UserError, closest, quote
+from halo_forge.problems.cases.habits import apps_readings
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, read_row
 from halo_forge.types import JSONObject, Problem, Verdict
@@ -58,11 +59,11 @@ class RewardSettings:
     def problem(self, row: Mapping[str, Any], reference: object = None) -> Problem:
         """The problem of a row that has tests. Raises `UserError` if it is invalid, or an answer could forge a pass.
 
-        A column ``solution`` need not be code, so `reference` is read only if the cases have several meanings.
+        A column ``solution`` may hold anything, so `reference` only chooses between APPS's notation and the plain one.
         """
         problem = read_row(row, self.defaults)
-        if problem.other_readings and isinstance(reference, str) and reference.strip():
-            problem = read_row({**row, "solution": reference}, self.defaults)
+        if problem.solution is None and _defines_function(reference, problem) and apps_readings(problem):
+            problem = replace(problem, solution=str(reference))
 
         check_forgeable(problem, allow_in_process=self.allow_in_process)
         if runs_in_process(problem):
@@ -88,6 +89,10 @@ class RewardSettings:
 
 
 _SETTING_NAMES = frozenset(setting.name for setting in fields(RewardSettings)) - {"defaults"}
+
+
+def _defines_function(reference: object, problem: Problem) -> bool:
+    return isinstance(reference, str) and problem.calls is not None and f"def {problem.calls.function}(" in reference
 
 
 def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:

@@ -29,6 +29,7 @@ LABELS = frozenset(
         "submissions",
         "shared_characters",
         "language_is_inferred",
+        "function_is_guessed",
         "fault",  # such a problem gets no verdict, and the reason may be this machine
     }
 )

@@ -19,6 +19,8 @@ from halo_forge._util.cache import file_sha256
 from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
+from halo_forge.problems.cases.habits import apps_readings, with_apps_readings
+from halo_forge.problems.datasets.judging import preamble_for
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.humaneval import IMPLICIT_USING
 from halo_forge.runs.digests import single_reading_digests, verdict_digest
@@ -103,7 +105,7 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
     """Recognise the problems that are now read differently. The whole hash has to fit, so a user's change does not."""
     before = stored.problems
     changed = (problem for problem in problems.problems if before.hashes.get(problem.id) not in (None, problem.hash))
-    corrected = tuple(p for p in changed if before.hashes[p.id] in (_as_read_earlier(p).hash, *p.other_hashes))
+    corrected = tuple(problem for problem in changed if before.hashes[problem.id] in _earlier_hashes(problem))
 
     # Version 1.5 kept one reading of a row, and did not always tell the model the function's name, which is hashed.
     same = [problem for problem in problems.problems if before.hashes.get(problem.id) == problem.hash]
@@ -111,6 +113,8 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
     called = {problem.id for problem in same if problem.calls is not None or problem.other_readings}
     if called and not _may_predate_told_names(files, stored):
         called = set()
+
+    corrected += tuple(problem for problem in same if _was_stricter(problem, before.judged.get(problem.id)))
     if not (corrected or judged or called):
         return None
 
@@ -119,6 +123,29 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
     asked = {name: digest for name, digest in before.asked.items() if name not in now.hashes and name not in called}
     migrated = replace(before, prompts=before.prompts | now.prompts, forms=before.forms | now.forms, asked=asked)
     return EarlierProblems(migrated, renamed={}, are_corrected=bool(corrected))
+
+
+def _earlier_hashes(problem: Problem) -> Iterator[str]:
+    yield _as_read_earlier(problem).hash
+    yield from problem.other_hashes
+    yield from hashes_with_other_function(problem)
+
+
+def hashes_with_other_function(problem: Problem) -> Iterator[str]:
+    """Without a reference, revision 17 of the judge may have called a prompt's formula in place of its function."""
+    if problem.calls is None or problem.solution is not None:
+        return
+    for function in set(re.findall(r"(\w+)\(", problem.prompt)) - {problem.calls.function}:
+        calls = replace(problem.calls, function=function)
+        preamble = (problem.preamble or "").replace(preamble_for(problem.calls), preamble_for(calls))
+        yield replace(problem, calls=calls, preamble=preamble).hash
+
+
+def _was_stricter(problem: Problem, digest: str | None) -> bool:
+    """Whether the stored verdicts come from revision 17 of the judge, which accepted APPS's notation less often."""
+    if all(reading.needs_reference for reading in apps_readings(problem)):
+        return False
+    return digest == verdict_digest(with_apps_readings(problem, needs_reference=True))
 
 
 def _may_predate_told_names(files: RunFiles, stored: RunRecord) -> bool:

@@ -66,7 +66,7 @@ class Plan:
         limit: number of problems taken from `prompts`; it is already applied to the ids below.
         train, dev, test: ids of the problems; `test` is empty if nothing is tested.
         hashes: hashes of the problems of each part, to make sure that they are unchanged when the run is resumed.
-        reading_hashes: each problem's hash and `Problem.other_hashes`; empty if no problem has any of those.
+        reading_hashes: each problem's hash and those of its other readings; empty if no problem has any of those.
         concepts: for each test problem, the key that groups its variants; see `halo_forge.training.split.concept`.
         drawn: sampling settings for the problems to train on.
         tested: sampling settings for the dev and test problems.

@@ -112,6 +112,7 @@ OPEN = row("f(n)", "3", "9", function_name="f")
         (row("f, where f(n) = n * n", "3", "9"), [1, 1]),
         (row("`f(n) = n * n`", "3", "9"), [1, 1]),
         (row("given f(0) = 0, f(n)", "3", "9"), [1, 1]),
+        (row("f(0) = 0 and f(n) = f(n - 1) + 2n - 1", "3", "9"), [1, 1]),
         (row("let g(n) = n * n, and write f(n)", "3", "9"), [1, 1]),
     ],
 )
@@ -367,7 +368,8 @@ def squares(count: int, head: str = "f(n)") -> list[dict[str, Any]]:
         ([*squares(3), row("f(n) -> int", [1], [1])], 1),
         (squares(3), 0),
         (squares(4, "f(n) -> list"), 0),
-        ([*squares(4), row("f(n)", [1], [1, 1])], 0),
+        ([*squares(4), row("f(n)", [1], [1, 1])], 1),
+        ([*squares(4), *(row("f(n)", [1], 1, id=name) for name in "abcd")], 0),
     ],
 )
 def test_a_whole_file_of_results_with_one_item_may_be_wrapped(judge: Judge, rows: Any, score: int) -> None:
@@ -383,8 +385,30 @@ def test_a_run_that_needed_a_reference_for_wrapped_results_resumes(monkeypatch: 
         earlier.setattr("halo_forge.problems.base.with_habits_of_file", tuple)
         assert set(passes(run(samples=1)[0]).values()) == {(1, 0)}
 
-    assert set(passes(run()[0]).values()) == {(2, 1)}
-    assert set(passes(run(rejudge=True)[0]).values()) == {(2, 2)}
+    assert set(passes(run()[0]).values()) == {(2, 2)}
+
+
+def test_a_run_that_called_a_formula_resumes_and_is_judged_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_lines("p.jsonl", [row("let g(n) = n * n, and write f(n)", [3], 9)])
+    write_answers(a=[FUNCTION])
+    with monkeypatch.context() as earlier:
+        earlier.setattr("halo_forge.problems.cases.signatures.shown_function", lambda cases: "g")
+        assert passes(run(samples=1)[0]) == {"a": (1, 0)}
+
+    assert passes(run()[0]) == {"a": (2, 2)}
+
+
+@pytest.mark.parametrize("reference", ["Read the input, and square it.", PROGRAM, "def solution(n): return n * n"])
+def test_a_column_solution_that_is_not_the_function_changes_no_reward(
+    monkeypatch: pytest.MonkeyPatch, judge: Judge, reference: str
+) -> None:
+    monkeypatch.setattr(rewards, "_shared_judge", lambda: judge)
+    cases = [{"input": [3], "output": 9}]
+    assert rewards.code_reward(["Python: f(n)"], [FUNCTION], test_cases=[cases], solution=[reference]) == [1]
+
+
+def test_a_solution_in_prose_is_no_program(judge: Judge) -> None:
+    assert scores(judge, row("f(n)", [3], 9, solution="Return the square of the input number."), FUNCTION) == [1]
 
 
 @pytest.mark.parametrize(
@@ -395,6 +419,8 @@ def test_a_run_that_needed_a_reference_for_wrapped_results_resumes(monkeypatch: 
         ("Let g(n) = n / 2. Write a Python function f(n) that counts how often g applies.", False),
         ("There is a sequence a(n) = 2 * a(n-1). Write a Python function f(n).", False),
         ("Write a Python function f(n) without sorted(xs).", False),
+        ("Implement `f(n) = n / g(n)` in Python. You can compute g(n) with a loop.", False),
+        ("In O(sqrt(n)) time, compute f(n) in Python.", False),
         ("def f(n):\n    # Use g(n).", False),
         ("Write a Python function f(n) with a helper g(n).", True),
     ],

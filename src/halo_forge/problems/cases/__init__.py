@@ -73,7 +73,8 @@ def _forms(cases: Cases) -> list[Form]:
 
     has_lists = any(isinstance(given, list) for given in cases.inputs)
     if named is None and not has_lists and function is not None and signatures.is_formula(function, cases):
-        return [_PROGRAM] if _are_plain_texts(cases) else _ordered(cases, calls, prefers_calls=False)
+        may_be_called = not _are_plain_texts(cases) or signatures.has_base_case(function, cases)
+        return _ordered(cases, calls, prefers_calls=False) if may_be_called else [_PROGRAM]
 
     are_operations = bool(calls[0].calls and calls[0].calls.methods)
     prefers_calls = named is not None or are_operations or _is_meant(function, cases)

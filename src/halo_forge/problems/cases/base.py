@@ -11,6 +11,7 @@ from typing import Any
 from halo_forge.answers.extract import extract_code
 from halo_forge.host import shell_quote
 from halo_forge.problems.code_prompts import parse_python
+from halo_forge.problems.fields import is_prose
 from halo_forge.types import JSONObject, Language
 from halo_forge.types.calls import Calls
 from halo_forge.verifiers.readings import reads_stdin
@@ -67,7 +68,10 @@ class Cases:
 
     @cached_property
     def reference_reads(self) -> bool:
-        return reads_stdin(self.reference_code, self.language or Language.PYTHON)
+        language = self.language or Language.PYTHON
+        if language is Language.PYTHON and is_prose(self.reference_code) and parse_python(self.reference_code) is None:
+            return False  # an explanation, in which "input" is only a word
+        return reads_stdin(self.reference_code, language)
 
     def option(self, field: str) -> str:
         """The option that makes the inputs ``args`` or ``stdin``."""

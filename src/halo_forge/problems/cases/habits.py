@@ -44,12 +44,16 @@ def with_apps_readings(problem: Problem, *, needs_reference: bool) -> Problem:
 def with_habits_of_file(problems: Sequence[Problem]) -> tuple[Problem, ...]:
     """A file's problems. A row may have too few results to suggest that they are wrapped, but a whole file has many."""
     called = [problem for problem in problems if problem.calls is not None]
-    if len(called) < _MIN_WRAPPED_PROBLEMS or not all(map(_may_be_wrapped, called)):
+    wrapped = list(filter(_may_be_wrapped, called))
+    if len(wrapped) < _MIN_WRAPPED_PROBLEMS or 2 * len(wrapped) <= len(called):
         return tuple(problems)
-    return tuple(with_apps_readings(one, needs_reference=False) if _is_untyped(one) else one for one in problems)
+
+    opened = {one.id: with_apps_readings(one, needs_reference=False) for one in wrapped if _is_untyped(one)}
+    return tuple(opened.get(problem.id, problem) for problem in problems)
 
 
 def _wraps(written: Calls, meant: Calls) -> bool:
+    """The first case is enough, because a reading unwraps either all results or none."""
     return written.cases[0].expected == f"[{meant.cases[0].expected}]"
 
 
@@ -61,6 +65,5 @@ def _may_be_wrapped(problem: Problem) -> bool:
 
 
 def _is_untyped(problem: Problem) -> bool:
-    if problem.calls is None:
-        return False
+    assert problem.calls is not None
     return not signature_of(problem.calls.function, Cases((), {}, problem.prompt)).returns

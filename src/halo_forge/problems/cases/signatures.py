@@ -14,7 +14,8 @@ _PARAMETER_LIST = r"\(((?:[^()]|\([^()]*\))*+)\)"  # a default value may be a tu
 _DEFINITION = re.compile(r"\bdef (?!__|main\b)(\w+)\(")
 _MENTION = re.compile(r"(?<![\w.\\])(?!O\(|main\()([A-Za-z_]\w*)\((?=[A-Za-z_])")  # add(a, b), but not O(n)
 _CODE_SPAN = re.compile(r"`(?!main\b)([A-Za-z_]\w*)(?:\(\))?`")
-_RIGHT_HAND_SIDE = re.compile(r"(?<=\)) ?=(?![=>])[^,.;\n]*")
+_EQUATION = re.compile(rf"\b(\w+){_PARAMETER_LIST} ?=(?![=>])([^,.;\n]*)")
+_COMPLEXITY = re.compile(rf"\bO{_PARAMETER_LIST}")
 _MAX_CANDIDATES = 20
 
 
@@ -31,6 +32,17 @@ class Signature(NamedTuple):
     parameters: str = ""
     returns: str = ""
     definition: str = ""
+
+
+class _Doubts(NamedTuple):
+    """Why a mentioned function may not be the requested one, the strongest reason first.
+
+    A prompt may also forbid ``sorted(xs)``, ask for ``O(sqrt(n))``, or define ``F(n) = gcd(n, 6)``.
+    """
+
+    is_builtin: bool
+    is_in_formula: bool
+    starts_equation: bool
 
 
 def named_function(cases: Cases) -> str | None:
@@ -66,16 +78,19 @@ def is_first_of_several(function: str, cases: Cases) -> bool:
     if named_function(cases) or cases.reference_names or signature_of(function, cases).definition:
         return False
     doubts = _doubts_about_mentions(cases)
-    return list(doubts.values()).count(doubts.get(function, ())) > 1
+    return any(doubts[other] == doubts.get(function) for other in doubts if other != function)
 
 
-def _doubts_about_mentions(cases: Cases) -> dict[str, tuple[bool, ...]]:
-    """The functions that the prompt mentions with parameters, each with the reasons against it, the strongest first."""
+def _doubts_about_mentions(cases: Cases) -> dict[str, _Doubts]:
+    """The functions that the prompt mentions with parameters, in its order."""
     mentioned = list(dict.fromkeys(_MENTION.findall(cases.prompt)))[:_MAX_CANDIDATES]
-    # A prompt may also forbid sorted(xs), or define F(n) = sqrt(n).
-    outside = set(_MENTION.findall(_RIGHT_HAND_SIDE.sub("", cases.prompt)))
+    in_formulas = set(_MENTION.findall(" ".join(_COMPLEXITY.findall(cases.prompt))))
+    for defined, parameters, right_side in _EQUATION.findall(cases.prompt):
+        if _names_in(parameters):  # and not an example
+            in_formulas |= set(_MENTION.findall(right_side)) - {defined}
+
     return {
-        name: (name in vars(builtins), name not in outside, _starts_equation(name, cases.prompt))
+        name: _Doubts(name in vars(builtins), name in in_formulas, _starts_equation(name, cases.prompt))
         for name in mentioned
         if signature_of(name, cases).names
     }
@@ -87,6 +102,11 @@ def is_formula(function: str, cases: Cases) -> bool:
         return False
     name = re.escape(function)
     return re.search(rf"`{name}\b|\b{name}\b(?!\()", cases.prompt) is None
+
+
+def has_base_case(function: str, cases: Cases) -> bool:
+    """Whether the prompt has an equation such as ``f(0) = 1``, with which people also specify a recursive function."""
+    return any(name == function and given.isdecimal() for name, given, _ in _EQUATION.findall(cases.prompt))
 
 
 def _starts_equation(function: str, prompt: str) -> bool:

@@ -40,6 +40,7 @@ from halo_forge.report.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
+from halo_forge.runs.earlier_versions import hashes_with_other_function
 from halo_forge.runs.failing_references import checking_references
 from halo_forge.runs.inputs import download_model, read_ids, refuse_untrainable
 from halo_forge.runs.judging import in_language_of, open_judging
@@ -460,7 +461,9 @@ def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
 
     fits_batch = "batch_size" in problems.derived.keys() - spec.model_fields_set
     every = (*parts.train, *parts.dev, *parts.test)
-    other_hashes = frozenset(digest for problem in every for digest in problem.other_hashes)
+    other_hashes = frozenset(
+        digest for problem in every for digest in (*problem.other_hashes, *hashes_with_other_function(problem))
+    )
     return Plan(
         model=str(spec.model),
         base=base,
