@@ -59,7 +59,7 @@ class RewardSettings:
     def problem(self, row: Mapping[str, Any], reference: object = None) -> Problem:
         """The problem of a row that has tests. Raises `UserError` if it is invalid, or an answer could forge a pass.
 
-        A column ``solution`` may hold anything, so `reference` only chooses between APPS's notation and the plain one.
+        A column ``solution`` may hold anything, so `reference` counts only where the cases may be in APPS's notation.
         """
         problem = read_row(row, self.defaults)
         if problem.solution is None and _defines_function(reference, problem) and apps_readings(problem):

@@ -30,6 +30,7 @@ from halo_forge.runs.identity import (
     prompt_hash,
 )
 from halo_forge.runs.spec import RunSpec
+from halo_forge.solvers.naming import hint_for
 from halo_forge.store import RunFiles
 from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.store.migrations import FIRST_FORMAT
@@ -135,6 +136,9 @@ def hashes_with_other_function(problem: Problem) -> Iterator[str]:
     """Without a reference, revision 17 of the judge may have called a prompt's formula in place of its function."""
     if problem.calls is None or problem.solution is not None:
         return
+    if hint_for(problem):  # the model is told this function's name, and the stored answers were not
+        return
+
     for function in set(re.findall(r"(\w+)\(", problem.prompt)) - {problem.calls.function}:
         calls = replace(problem.calls, function=function)
         preamble = (problem.preamble or "").replace(preamble_for(problem.calls), preamble_for(calls))

@@ -112,6 +112,7 @@ OPEN = row("f(n)", "3", "9", function_name="f")
         (row("f, where f(n) = n * n", "3", "9"), [1, 1]),
         (row("`f(n) = n * n`", "3", "9"), [1, 1]),
         (row("given f(0) = 0, f(n)", "3", "9"), [1, 1]),
+        (row("f(n, 0) = 1 and f(n) = n * n", "3", "9"), [1, 1]),
         (row("f(0) = 0 and f(n) = f(n - 1) + 2n - 1", "3", "9"), [1, 1]),
         (row("let g(n) = n * n, and write f(n)", "3", "9"), [1, 1]),
     ],
@@ -369,7 +370,8 @@ def squares(count: int, head: str = "f(n)") -> list[dict[str, Any]]:
         (squares(3), 0),
         (squares(4, "f(n) -> list"), 0),
         ([*squares(4), row("f(n)", [1], [1, 1])], 1),
-        ([*squares(4), *(row("f(n)", [1], 1, id=name) for name in "abcd")], 0),
+        ([*squares(4), *(row("f(n)", [1], 1, id=name) for name in "abcd")], 1),
+        ([*squares(3), *(row("f(n)", [1], 1, id=name) for name in "bcde"), row("f(n)", [1], [1])], 0),
     ],
 )
 def test_a_whole_file_of_results_with_one_item_may_be_wrapped(judge: Judge, rows: Any, score: int) -> None:
@@ -398,6 +400,15 @@ def test_a_run_that_called_a_formula_resumes_and_is_judged_again(monkeypatch: py
     assert passes(run()[0]) == {"a": (2, 2)}
 
 
+def test_answers_are_not_kept_if_the_user_names_a_function_that_the_prompt_lacks() -> None:
+    write_lines("p.jsonl", [row("f(n)", [3], 9)])
+    write_answers(a=[FUNCTION])
+    run(samples=1)
+
+    write_lines("p.jsonl", [row("f(n)", [3], 9, entry_point="square")])
+    assert "the tested names" in refusal(run)
+
+
 @pytest.mark.parametrize("reference", ["Read the input, and square it.", PROGRAM, "def solution(n): return n * n"])
 def test_a_column_solution_that_is_not_the_function_changes_no_reward(
     monkeypatch: pytest.MonkeyPatch, judge: Judge, reference: str
@@ -420,6 +431,9 @@ def test_a_solution_in_prose_is_no_program(judge: Judge) -> None:
         ("There is a sequence a(n) = 2 * a(n-1). Write a Python function f(n).", False),
         ("Write a Python function f(n) without sorted(xs).", False),
         ("Implement `f(n) = n / g(n)` in Python. You can compute g(n) with a loop.", False),
+        ("Write f(n) in Python. We need it for g(n) = n / f(n).", False),
+        ("Use T(n) = T(n-1) + n to implement f(n) in Python.", False),
+        ("In O(n log(n)) time, compute f(n) in Python.", False),
         ("In O(sqrt(n)) time, compute f(n) in Python.", False),
         ("def f(n):\n    # Use g(n).", False),
         ("Write a Python function f(n) with a helper g(n).", True),

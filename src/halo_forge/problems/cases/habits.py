@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import accumulate
 
 from halo_forge.problems.cases.base import Cases
 from halo_forge.problems.cases.signatures import signature_of
@@ -44,10 +45,13 @@ def with_apps_readings(problem: Problem, *, needs_reference: bool) -> Problem:
 def with_habits_of_file(problems: Sequence[Problem]) -> tuple[Problem, ...]:
     """A file's problems. A row may have too few results to suggest that they are wrapped, but a whole file has many."""
     called = [problem for problem in problems if problem.calls is not None]
-    wrapped = list(filter(_may_be_wrapped, called))
-    if len(wrapped) < _MIN_WRAPPED_PROBLEMS or 2 * len(wrapped) <= len(called):
+
+    # Any start of the file may show it, so that appended rows take no reading away from the earlier ones.
+    counts = enumerate(accumulate(map(_may_be_wrapped, called)), 1)
+    if not any(count >= _MIN_WRAPPED_PROBLEMS and 2 * count > rows for rows, count in counts):
         return tuple(problems)
 
+    wrapped = filter(_may_be_wrapped, called)
     opened = {one.id: with_apps_readings(one, needs_reference=False) for one in wrapped if _is_untyped(one)}
     return tuple(opened.get(problem.id, problem) for problem in problems)
 

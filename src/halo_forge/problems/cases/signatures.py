@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import builtins
 import re
+from collections.abc import Iterator
+from itertools import islice
 from typing import NamedTuple
 
 from halo_forge.problems.cases.base import Cases
@@ -14,7 +16,8 @@ _PARAMETER_LIST = r"\(((?:[^()]|\([^()]*\))*+)\)"  # a default value may be a tu
 _DEFINITION = re.compile(r"\bdef (?!__|main\b)(\w+)\(")
 _MENTION = re.compile(r"(?<![\w.\\])(?!O\(|main\()([A-Za-z_]\w*)\((?=[A-Za-z_])")  # add(a, b), but not O(n)
 _CODE_SPAN = re.compile(r"`(?!main\b)([A-Za-z_]\w*)(?:\(\))?`")
-_EQUATION = re.compile(rf"\b(\w+){_PARAMETER_LIST} ?=(?![=>])([^,.;\n]*)")
+_RIGHT_HAND_SIDE = re.compile(r"(?<=\)) ?=(?![=>])[^,.;\n]*")
+_OPERAND = re.compile(r"[-=+*/^%(] ?([A-Za-z_]\w*)(?=\()")
 _COMPLEXITY = re.compile(rf"\bO{_PARAMETER_LIST}")
 _MAX_CANDIDATES = 20
 
@@ -41,7 +44,7 @@ class _Doubts(NamedTuple):
     """
 
     is_builtin: bool
-    is_in_formula: bool
+    is_first_in_formula: bool
     starts_equation: bool
 
 
@@ -83,17 +86,24 @@ def is_first_of_several(function: str, cases: Cases) -> bool:
 
 def _doubts_about_mentions(cases: Cases) -> dict[str, _Doubts]:
     """The functions that the prompt mentions with parameters, in its order."""
-    mentioned = list(dict.fromkeys(_MENTION.findall(cases.prompt)))[:_MAX_CANDIDATES]
-    in_formulas = set(_MENTION.findall(" ".join(_COMPLEXITY.findall(cases.prompt))))
-    for defined, parameters, right_side in _EQUATION.findall(cases.prompt):
-        if _names_in(parameters):  # and not an example
-            in_formulas |= set(_MENTION.findall(right_side)) - {defined}
+    first_places: dict[str, int] = {}
+    for mention in _MENTION.finditer(cases.prompt):
+        first_places.setdefault(mention[1], mention.start())
 
+    in_formulas = set(_places_in_formulas(cases.prompt))
     return {
-        name: _Doubts(name in vars(builtins), name in in_formulas, _starts_equation(name, cases.prompt))
-        for name in mentioned
+        name: _Doubts(name in vars(builtins), place in in_formulas, _starts_equation(name, cases.prompt))
+        for name, place in islice(first_places.items(), _MAX_CANDIDATES)
         if signature_of(name, cases).names
     }
+
+
+def _places_in_formulas(prompt: str) -> Iterator[int]:
+    """Where a formula calls a function. After an equation, prose may continue in the same sentence."""
+    for side in _RIGHT_HAND_SIDE.finditer(prompt):
+        yield from (operand.start(1) for operand in _OPERAND.finditer(prompt, *side.span()))
+    for bound in _COMPLEXITY.finditer(prompt):
+        yield from (mention.start() for mention in _MENTION.finditer(prompt, *bound.span()))
 
 
 def is_formula(function: str, cases: Cases) -> bool:
@@ -106,13 +116,18 @@ def is_formula(function: str, cases: Cases) -> bool:
 
 def has_base_case(function: str, cases: Cases) -> bool:
     """Whether the prompt has an equation such as ``f(0) = 1``, with which people also specify a recursive function."""
-    return any(name == function and given.isdecimal() for name, given, _ in _EQUATION.findall(cases.prompt))
+    left_sides = (given for given, equals in _mentions(function, cases.prompt) if equals)
+    return any(argument.strip().isdecimal() for given in left_sides for argument in given.split(","))
 
 
 def _starts_equation(function: str, prompt: str) -> bool:
     """Whether ``=`` follows the function's first mention with parameters. Base cases such as ``f(0)`` have none."""
-    mentions = re.findall(rf"\b{re.escape(function)}{_PARAMETER_LIST}( *=(?![=>]))?", prompt)
-    return next((bool(equals) for parameters, equals in mentions if _names_in(parameters)), False)
+    return next((bool(equals) for parameters, equals in _mentions(function, prompt) if _names_in(parameters)), False)
+
+
+def _mentions(function: str, prompt: str) -> list[tuple[str, str]]:
+    """For each mention, the text in its parentheses, and the ``=`` that may follow."""
+    return re.findall(rf"\b{re.escape(function)}{_PARAMETER_LIST}( *=(?![=>]))?", prompt)
 
 
 def signature_of(function: str, cases: Cases) -> Signature:
