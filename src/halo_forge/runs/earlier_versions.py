@@ -139,7 +139,7 @@ def hashes_with_other_function(problem: Problem) -> Iterator[str]:
     if hint_for(problem):  # the model is told this function's name, and the stored answers were not
         return
 
-    for function in set(re.findall(r"(\w+)\(", problem.prompt)) - {problem.calls.function}:
+    for function in set(re.findall(r"\b(\w+)\(", problem.prompt)) - {problem.calls.function}:
         calls = replace(problem.calls, function=function)
         preamble = (problem.preamble or "").replace(preamble_for(problem.calls), preamble_for(calls))
         yield replace(problem, calls=calls, preamble=preamble).hash

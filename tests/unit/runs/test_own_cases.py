@@ -430,9 +430,10 @@ def test_a_solution_in_prose_is_no_program(judge: Judge) -> None:
         ("Let g(n) = n / 2. Write a Python function f(n) that counts how often g applies.", False),
         ("There is a sequence a(n) = 2 * a(n-1). Write a Python function f(n).", False),
         ("Write a Python function f(n) without sorted(xs).", False),
-        ("Implement `f(n) = n / g(n)` in Python. You can compute g(n) with a loop.", False),
+        ("Implement `f(n) = n / g(n)` in Python. You can compute g(n) with a loop.", True),
+        ("Implement f(x) = 2 x sin(x) in Python.", True),
+        ("In Python, f(n) = the number of k for which gcd(k, n) is 1.", True),
         ("Write f(n) in Python. We need it for g(n) = n / f(n).", False),
-        ("Use T(n) = T(n-1) + n to implement f(n) in Python.", False),
         ("In O(n log(n)) time, compute f(n) in Python.", False),
         ("In O(sqrt(n)) time, compute f(n) in Python.", False),
         ("def f(n):\n    # Use g(n).", False),
@@ -445,6 +446,10 @@ def test_the_tests_call_no_formula_and_a_choice_between_functions_is_shown(promp
     assert problem.calls.function == "f"
     assert any("several functions" in what for what, _, _ in findings_in([problem])) == is_guessed
     assert not list(findings_in([read_row(row("", [3], 9, prompt=prompt, entry_point="f"))]))
+
+
+def test_a_request_in_the_sentence_of_an_equation_gets_a_warning() -> None:
+    assert read_row(row("", [3], 9, prompt="Use T(n) = T(n-1) + n to implement f(n) in Python.")).function_is_guessed
 
 
 def test_a_program_for_a_recurrence_has_to_print_the_right_output(judge: Judge) -> None:

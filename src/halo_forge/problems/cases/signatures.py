@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import builtins
 import re
-from collections.abc import Iterator
 from itertools import islice
 from typing import NamedTuple
 
@@ -16,9 +15,7 @@ _PARAMETER_LIST = r"\(((?:[^()]|\([^()]*\))*+)\)"  # a default value may be a tu
 _DEFINITION = re.compile(r"\bdef (?!__|main\b)(\w+)\(")
 _MENTION = re.compile(r"(?<![\w.\\])(?!O\(|main\()([A-Za-z_]\w*)\((?=[A-Za-z_])")  # add(a, b), but not O(n)
 _CODE_SPAN = re.compile(r"`(?!main\b)([A-Za-z_]\w*)(?:\(\))?`")
-_RIGHT_HAND_SIDE = re.compile(r"(?<=\)) ?=(?![=>])[^,.;\n]*")
-_OPERAND = re.compile(r"[-=+*/^%(] ?([A-Za-z_]\w*)(?=\()")
-_COMPLEXITY = re.compile(rf"\bO{_PARAMETER_LIST}")
+_FORMULA = re.compile(rf"(?<=\)) ?=(?![=>])[^,.;\n]*|\bO{_PARAMETER_LIST}")  # an equation's right side, or O(…)
 _MAX_CANDIDATES = 20
 
 
@@ -81,7 +78,10 @@ def is_first_of_several(function: str, cases: Cases) -> bool:
     if named_function(cases) or cases.reference_names or signature_of(function, cases).definition:
         return False
     doubts = _doubts_about_mentions(cases)
-    return any(doubts[other] == doubts.get(function) for other in doubts if other != function)
+    if (own := doubts.pop(function, None)) is None:
+        return False
+    # What follows an equation in its sentence may be a request, and not its right side.
+    return any(other == own or (own.starts_equation and not other.is_builtin) for other in doubts.values())
 
 
 def _doubts_about_mentions(cases: Cases) -> dict[str, _Doubts]:
@@ -90,20 +90,13 @@ def _doubts_about_mentions(cases: Cases) -> dict[str, _Doubts]:
     for mention in _MENTION.finditer(cases.prompt):
         first_places.setdefault(mention[1], mention.start())
 
-    in_formulas = set(_places_in_formulas(cases.prompt))
+    formulas = (formula.span() for formula in _FORMULA.finditer(cases.prompt))
+    in_formulas = {mention.start() for span in formulas for mention in _MENTION.finditer(cases.prompt, *span)}
     return {
         name: _Doubts(name in vars(builtins), place in in_formulas, _starts_equation(name, cases.prompt))
         for name, place in islice(first_places.items(), _MAX_CANDIDATES)
         if signature_of(name, cases).names
     }
-
-
-def _places_in_formulas(prompt: str) -> Iterator[int]:
-    """Where a formula calls a function. After an equation, prose may continue in the same sentence."""
-    for side in _RIGHT_HAND_SIDE.finditer(prompt):
-        yield from (operand.start(1) for operand in _OPERAND.finditer(prompt, *side.span()))
-    for bound in _COMPLEXITY.finditer(prompt):
-        yield from (mention.start() for mention in _MENTION.finditer(prompt, *bound.span()))
 
 
 def is_formula(function: str, cases: Cases) -> bool:
