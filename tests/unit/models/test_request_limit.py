@@ -198,6 +198,25 @@ def test_a_quota_that_is_suspected_during_a_capped_answer_shortens_no_answer(
     assert [sample.n_tokens for sample in samples] == [min(later_cap, 3204), 2804]
 
 
+@pytest.mark.parametrize("rise", [1, 3, 16, 17])
+def test_a_guessed_quota_that_rises_a_little_during_an_answer_is_not_taken_for_the_context(
+    rise: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    known, rises = ServerLimits("the server"), [rise]
+    monkeypatch.setattr(ServerLimits, "of", lambda model, base: ServerLimits(base) if known.books else known)
+
+    def guessed_again_meanwhile(number: int, body: Body) -> Act:
+        if known.cap and rises and body.get("max_tokens") == known.cap and "OK" not in str(body):
+            known.cap += rises.pop()  # as another request with a shorter prompt would conclude
+            known.revision += 1
+        return Limited(quota=3000, default=256)(number, body)
+
+    with serving(guessed_again_meanwhile) as server:
+        (sample,) = answers(server, [2900])
+    assert not rises
+    assert "slow down" in str(sample.error)
+
+
 def test_a_silent_context_does_not_explain_another_answer_that_a_low_default_has_cut() -> None:
     at_context, at_default = Usage(2500, completion=1596), Usage(10, completion=2048)
     assert ServerLimits("", own_cuts={at_context}, own_end=at_context).may_omit(4096)

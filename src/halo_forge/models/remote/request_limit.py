@@ -250,7 +250,8 @@ class RequestLimit:
         server = self.server
         self.prompt_tokens = self.prompt_tokens or choice.usage.prompt
         async with server.lock:
-            is_cap = sent >= self._rest_of_cap()
+            # Another request may have raised a guessed cap meanwhile, but by too little for `_has_risen`.
+            is_cap = sent + (SLACK_TOKENS if server.cap else 0) >= self._rest_of_cap()
             refusal = server.refusal if is_cap or server.context != self.fmt.model.context else None
             if refusal is not None and not self._has_risen(sent):
                 bound = max(sent, server.cap or 0) if is_cap else sent + self.prompt.written_tokens
