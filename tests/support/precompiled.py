@@ -99,6 +99,7 @@ _ODD_LINES = (
     "#define assert(x) 1", "#include <assert.h>", "int values[2] = {1, 2, 3};", "return;",
     "template <class T> struct X { T::y z; }; X<int> x;",
 )  # fmt: skip
+_IN_SELF_TEST = b"ready"  # after a failure, it depends on the clock whether the toolchain is tested again
 _TEMPORARY = re.compile(r"/tmp/cc\w{6}")
 
 
@@ -149,7 +150,8 @@ class Recording:
 
     def run(self, command: Command) -> Execution:
         execution = self._inner.run(command)
-        if command.wants_result and {"-dD", "block.h", "./program"}.isdisjoint(command.argv):
+        is_self_test = any(_IN_SELF_TEST in content for content in command.files.values())
+        if command.wants_result and not is_self_test and {"-dD", "block.h", "./program"}.isdisjoint(command.argv):
             self.made = execution.result
             self.argv = command.argv
             self.compiles += 1
