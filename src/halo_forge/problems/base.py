@@ -15,7 +15,6 @@ from datetime import date
 from halo_forge._util.counting import counted
 from halo_forge._util.files import Record, Source, reject_nan
 from halo_forge.errors import ProblemFileError, closest, pluralise, quote
-from halo_forge.problems.cases.habits import with_habits_of_file
 from halo_forge.problems.characters import escape_invalid_characters, may_have_invalid_characters
 from halo_forge.problems.findings import FileFinding, FindingCollector, caveats_of
 from halo_forge.problems.ids import IdIndex, WantedIds, positional_id
@@ -349,6 +348,8 @@ class _SetBuilder:
             self.earlier_ids[positional_id(record)] = problem.id
 
     def problem_set(self, name: str, origin: str, limits: Limits) -> ProblemSet:
+        from halo_forge.problems.cases.habits import with_habits_of_file  # imports pydantic, which --help does not need
+
         for position in counted(list(self._waiting), f"converting the problems of {name}"):
             self._add(position, *self._waiting.pop(position))
         self.problems = dict(sorted(self.problems.items()))
