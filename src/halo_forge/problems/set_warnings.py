@@ -48,8 +48,8 @@ _CHECKS: dict[Callable[[Problem], bool], tuple[str, str]] = {
         "state it with --key language=NAME",
     ),
     attrgetter("function_is_guessed"): (
-        "the prompt shows several functions, and the tests call the first one",
-        "if they should call another, name it with --key entry_point=KEY",
+        "the prompt shows several functions, and the tests may call the wrong one",
+        "name the right one with --key entry_point=KEY",
     ),
     _may_call_other_language: (
         "the row shows a function, but only Python's can be called, so an answer that reads no input gets no verdict",

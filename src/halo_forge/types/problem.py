@@ -287,7 +287,7 @@ class Problem:
         language_is_inferred: whether nothing but the prompt or a default decided `language`; --verifier may change it.
         calls: the cases of a function, for which the judge generates the suite. `tests` then only shows them.
         other_readings: what else the row's cases may mean; see `halo_forge.verifiers.readings`. They are not hashed.
-        function_is_guessed: whether the tests call the first of several functions that the prompt mentions.
+        function_is_guessed: whether the tests call one of several functions that the prompt mentions.
     """
 
     id: str

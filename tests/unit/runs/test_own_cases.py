@@ -438,6 +438,8 @@ def test_a_solution_in_prose_is_no_program(judge: Judge) -> None:
         ("In O(sqrt(n)) time, compute f(n) in Python.", False),
         ("def f(n):\n    # Use g(n).", False),
         ("Write a Python function f(n) with a helper g(n).", True),
+        ("Write a Python function `lucas`, where f(0) = 2, f(1) = 1 and f(n) = f(n-1) + f(n-2).", True),
+        ("Given `n`, compute f(n) = f(n-1) + n as an `int` in Python.", False),
     ],
 )
 def test_the_tests_call_no_formula_and_a_choice_between_functions_is_shown(prompt: str, is_guessed: bool) -> None:

@@ -32,7 +32,7 @@ def problem_of(cases: Cases, build: Callable[[Form], Problem]) -> Problem:
     """The problem that `build` makes of the likeliest form, with the others as its `Problem.other_readings`."""
     first, *others = _forms(cases)
     problem = build(first)
-    if first.calls and not first.calls.methods and signatures.is_first_of_several(first.calls.function, cases):
+    if first.calls and not first.calls.methods and signatures.is_one_of_several(first.calls.function, cases):
         problem = replace(problem, function_is_guessed=True)
     return replace(problem, other_readings=tuple(_reading(form, build(form)) for form in others)) if others else problem
 

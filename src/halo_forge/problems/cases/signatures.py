@@ -62,7 +62,7 @@ def shown_function(cases: Cases) -> str | None:
     doubts = _doubts_about_mentions(cases)
     mentioned = sorted(doubts, key=lambda name: doubts[name])
     shown: list[str] = [*reversed(_DEFINITION.findall(cases.prompt)), *mentioned]  # helpers come first in code
-    quoted = [name for name in _CODE_SPAN.findall(cases.prompt) if name not in vars(builtins)]
+    quoted = _quoted_names(cases)
     if defined := [name for name in cases.reference_names if name != "main"]:
         outermost = [name for name in defined if len(re.findall(rf"\b{name}\b", cases.reference_code)) == 1]
         unshown = [] if cases.reference_reads else outermost or defined
@@ -73,15 +73,21 @@ def shown_function(cases: Cases) -> str | None:
     return next(iter([*shown, *of_other_keys, *([] if are_texts else quoted)]), None)
 
 
-def is_first_of_several(function: str, cases: Cases) -> bool:
-    """Whether only its place in the prompt has made `function` the `shown_function`."""
+def is_one_of_several(function: str, cases: Cases) -> bool:
+    """Whether the prompt may as well ask for another function than `function`, the `shown_function`."""
     if named_function(cases) or cases.reference_names or signature_of(function, cases).definition:
         return False
     doubts = _doubts_about_mentions(cases)
     if (own := doubts.pop(function, None)) is None:
         return False
+    if is_formula(function, cases) and set(_quoted_names(cases)) - set(signature_of(function, cases).names):
+        return True  # as in "write `lucas`, where L(n) = …"
     # What follows an equation in its sentence may be a request, and not its right side.
     return any(other == own or (own.starts_equation and not other.is_builtin) for other in doubts.values())
+
+
+def _quoted_names(cases: Cases) -> list[str]:
+    return [name for name in _CODE_SPAN.findall(cases.prompt) if name not in vars(builtins)]
 
 
 def _doubts_about_mentions(cases: Cases) -> dict[str, _Doubts]:
