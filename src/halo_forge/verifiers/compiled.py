@@ -22,6 +22,7 @@ from pathlib import Path
 
 from halo_forge._util.verbose import show_once
 from halo_forge.answers.extract import Refusal, extract_program
+from halo_forge.answers.requested_part import needs_no_main
 from halo_forge.errors import JudgeError, ToolchainError, convert_errors, quote
 from halo_forge.sandbox.base import RESULT_FD, RESULT_PATH, Command, ResourceLimits
 from halo_forge.types import (
@@ -54,7 +55,6 @@ from halo_forge.verifiers.health import ToolchainHealth
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.libraries import check_javatuples
 from halo_forge.verifiers.output_comparison import run_cases
-from halo_forge.verifiers.requested_part import needs_no_main
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 from halo_forge.verifiers.static_memory import with_room_for_globals
 from halo_forge.verifiers.toolchain import (

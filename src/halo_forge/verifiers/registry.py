@@ -17,6 +17,7 @@ from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
 
 from halo_forge import _compat
+from halo_forge.answers.braces import Lexer
 from halo_forge.answers.extract import with_answer_language
 from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError, convert_errors
@@ -26,7 +27,6 @@ from halo_forge.verifiers import custom
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.compiled import CompiledVerifier, self_test_of
 from halo_forge.verifiers.custom import CustomVerifier
-from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.python.harness import with_harness
 from halo_forge.verifiers.python.verifier import PythonVerifier
 from halo_forge.verifiers.toolchain import CompiledLanguage, InstalledTools, installed_tools

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from halo_forge.answers.braces import Lexer
 from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import PATH
@@ -23,7 +24,6 @@ from halo_forge.types import Execution, Language
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.headers import Headers
 from halo_forge.verifiers.joining import JoinedTests, SourceNames
-from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE, install_prefix
 from halo_forge.verifiers.toolchain_files import ToolchainFiles
 

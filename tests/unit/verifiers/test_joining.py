@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from halo_forge.answers.braces import C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST, Lexer
+from halo_forge.answers.declarations import declarations
 from halo_forge.errors import JudgeError
 from halo_forge.verifiers.joining import ProgramParts, includes, rename_duplicates
-from halo_forge.verifiers.joining.braces import C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST, Lexer
-from halo_forge.verifiers.joining.declarations import declarations
 from halo_forge.verifiers.languages import go, java, rust
 
 MARKER = "a" * 32

@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
+from halo_forge.answers.braces import VALID_RUST
 from halo_forge.types.project import Project
-from halo_forge.verifiers.joining.braces import VALID_RUST
 
 # #[test], #[tokio::test], #[cfg(test)], #[cfg(all(unix, test))]
 _TEST_ATTRIBUTE = re.compile(r"#\[(?:(?:\w+::)?test\b|cfg\((?:all\(\s*(?:[^()\]]*,\s*)?)?test\b)")

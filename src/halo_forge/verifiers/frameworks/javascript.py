@@ -9,10 +9,10 @@ from pathlib import Path
 
 from halo_forge._util.lru import LruCache
 from halo_forge._util.scripts import source_file
+from halo_forge.answers.braces import JAVASCRIPT as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.frameworks.base import Prebuild, TestFramework
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames
-from halo_forge.verifiers.joining.braces import JAVASCRIPT as LEXER
 from halo_forge.verifiers.languages.javascript import NODE_RUN, answer_and_tests, run_tests, use_require
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, literal
 

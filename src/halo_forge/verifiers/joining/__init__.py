@@ -25,11 +25,11 @@ from itertools import chain, filterfalse, pairwise
 from pathlib import PurePosixPath
 
 from halo_forge._util.text import end_of_brackets
+from halo_forge.answers.braces import C_FAMILY, Lexer
+from halo_forge.answers.declarations import declarations, dependencies, identifiers, is_main
 from halo_forge.answers.extract.completions import as_function_body
 from halo_forge.answers.extract.literals import without_literals
 from halo_forge.types import Problem, Sample, SampleForm
-from halo_forge.verifiers.joining.braces import C_FAMILY, Lexer
-from halo_forge.verifiers.joining.declarations import declarations, dependencies, identifiers, is_main
 
 REPORT = "report.xml"  # also for other formats, because GoogleTest insists on the extension
 _IMPORT = re.compile(r"\s*(?:#\s*include|import|package|use|using)\b")

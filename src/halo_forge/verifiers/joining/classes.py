@@ -9,10 +9,10 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
+from halo_forge.answers.braces import Brace, Lexer
+from halo_forge.answers.declarations import Declaration, remove_declarations
 from halo_forge.errors import JudgeError
 from halo_forge.verifiers.joining import ProgramParts, prompt_imports, rename_duplicates, split_tests
-from halo_forge.verifiers.joining.braces import Brace, Lexer
-from halo_forge.verifiers.joining.declarations import Declaration, remove_declarations
 from halo_forge.verifiers.joining.shared_types import without_shared_types
 
 # Both match a text that ends with the header of a block, such as "class A extends B ". The group is its name.

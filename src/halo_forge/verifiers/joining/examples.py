@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
+from halo_forge.answers.braces import Lexer
+from halo_forge.answers.declarations import Declaration, declarations, identifiers, remove_declarations
 from halo_forge.verifiers.joining import ProgramParts
-from halo_forge.verifiers.joining.braces import Lexer
-from halo_forge.verifiers.joining.declarations import Declaration, declarations, identifiers, remove_declarations
 
 _CALL = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")  # "f(", but not "a.f("
 # A declaration whose code does not run until it is called: "function f", "class A", "const f = (x) =>".

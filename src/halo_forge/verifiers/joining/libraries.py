@@ -11,8 +11,8 @@ import re
 from collections.abc import Mapping
 
 from halo_forge._util.scripts import source_file
+from halo_forge.answers.braces import GO
 from halo_forge.errors import JudgeError
-from halo_forge.verifiers.joining.braces import GO
 
 _TUPLE_NAMES = ("Unit", "Pair", "Triplet", "Quartet", "Quintet")
 _JAVATUPLES_PACKAGE = "org.javatuples"

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import re
 
+from halo_forge.answers.braces import JAVASCRIPT as LEXER
+from halo_forge.answers.declarations import declarations
 from halo_forge.verifiers.joining import ProgramParts
-from halo_forge.verifiers.joining.braces import JAVASCRIPT as LEXER
-from halo_forge.verifiers.joining.declarations import declarations
 
 _PATH = r"""['"](?P<path>\.\.?(?:/[^'"\n]*)?(?<!\.json))['"]"""  # './stack'
 _IMPORT = re.compile(  # import Stack, { a as b } from './stack'

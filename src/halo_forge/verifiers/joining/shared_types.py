@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from itertools import filterfalse
 
-from halo_forge.verifiers.joining.braces import Lexer
-from halo_forge.verifiers.joining.declarations import (
+from halo_forge.answers.braces import Lexer
+from halo_forge.answers.declarations import (
     Declaration,
     declarations,
     dependencies,

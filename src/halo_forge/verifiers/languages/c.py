@@ -17,12 +17,12 @@ from functools import partial
 from pathlib import PurePosixPath
 
 from halo_forge._util.scripts import shell_script
+from halo_forge.answers.braces import C_FAMILY
+from halo_forge.answers.declarations import Declaration, is_main, remove_declarations
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, RENAME_MAIN, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports, split_tests
-from halo_forge.verifiers.joining.braces import C_FAMILY
-from halo_forge.verifiers.joining.declarations import Declaration, is_main, remove_declarations
 from halo_forge.verifiers.joining.includes import C_HEADERS, missing_headers
 from halo_forge.verifiers.joining.shared_types import shared_types, without_shared_types
 from halo_forge.verifiers.languages.c_flags import with_flags

@@ -4,10 +4,10 @@ import re
 from dataclasses import replace
 from functools import partial
 
+from halo_forge.answers.braces import C_FAMILY
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests
-from halo_forge.verifiers.joining.braces import C_FAMILY
 from halo_forge.verifiers.joining.includes import CPP_HEADERS
 from halo_forge.verifiers.languages import c
 from halo_forge.verifiers.languages.c_flags import with_flags

@@ -8,10 +8,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge._util.scripts import source_file
+from halo_forge.answers.braces import CSHARP
 from halo_forge.errors import ToolchainError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
-from halo_forge.verifiers.joining.braces import CSHARP
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 

@@ -9,10 +9,10 @@ import re
 from dataclasses import replace
 
 from halo_forge._util.scripts import source_file
+from halo_forge.answers.braces import JAVASCRIPT as LEXER
+from halo_forge.answers.declarations import declarations, remove_declarations
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, split_tests
-from halo_forge.verifiers.joining.braces import JAVASCRIPT as LEXER
-from halo_forge.verifiers.joining.declarations import declarations, remove_declarations
 from halo_forge.verifiers.joining.examples import without_examples
 from halo_forge.verifiers.joining.modules import link_modules
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, literal

@@ -3,14 +3,12 @@
 import re
 from dataclasses import replace
 
+from halo_forge.answers.braces import PHP as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
-from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.joining.examples import without_examples
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
-# The patterns match comments, and strings in double and single quotes.
-LEXER = Lexer(r"(?:#(?!\[)|//)[^\n]*|/\*.*?(?:\*/|\Z)", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")
 _OPENING_TAG = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
 _OUTER_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end
 _EXIT = re.compile(r"(?<![\w$>:])exit(?=\s*\(\s*[^\s)])")  # with a status

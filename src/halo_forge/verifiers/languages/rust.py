@@ -13,11 +13,11 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
+from halo_forge.answers.braces import RUST
+from halo_forge.answers.declarations import declarations, identifiers
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
-from halo_forge.verifiers.joining.braces import RUST
-from halo_forge.verifiers.joining.declarations import declarations, identifiers
 from halo_forge.verifiers.joining.shared_types import without_shared_types
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 

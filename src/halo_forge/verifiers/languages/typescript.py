@@ -4,9 +4,9 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
+from halo_forge.answers.braces import JAVASCRIPT
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts
-from halo_forge.verifiers.joining.braces import JAVASCRIPT
 from halo_forge.verifiers.languages.javascript import FAILED_ASSERTION, NODE, NODE_RUN, join_script, run_tests
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 

@@ -16,12 +16,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.speedups import speedups_enabled
+from halo_forge.answers.braces import GO as LEXER
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, Command
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.joining import SourceNames
-from halo_forge.verifiers.joining.braces import GO as LEXER
 from halo_forge.verifiers.shortcuts.go_library import (
     PACKAGE,
     STUB_TEST,

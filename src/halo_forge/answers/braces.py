@@ -10,6 +10,8 @@ import re
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from halo_forge.types.languages import Language
+
 _COMMENT = r"//[^\n]*|/\*.*?(?:\*/|\Z)"
 _STRING = r'"(?>[^"\\\n]|\\.)*+"?'
 _CHARACTER = r"'(?>[^'\\\n]|\\.)*+'?"
@@ -131,3 +133,17 @@ GO = Lexer(_COMMENT, r"`[^`]*(?:`|\Z)", _STRING, _CHARACTER, newline_ends=True)
 JAVA = Lexer(_COMMENT, r'"""[^\\]*?(?:\\.[^\\]*?)*?(?:"""|\Z)', _STRING, _CHARACTER, type_before_name=True)
 CSHARP = Lexer(_COMMENT, r'\$?@\$?"(?:[^"]|"")*(?:"|\Z)', _STRING, _CHARACTER, type_before_name=True)
 JAVASCRIPT = Lexer(_COMMENT, _NESTED_TEMPLATE, _REGEX, _STRING, _CHARACTER, newline_ends=True)
+PHP = Lexer(r"(?:#(?!\[)|//)[^\n]*|/\*.*?(?:\*/|\Z)", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")
+
+LEXERS = {
+    Language.C: C_FAMILY,
+    Language.CPP: C_FAMILY,
+    Language.RUST: RUST,
+    Language.GO: GO,
+    Language.JAVA: JAVA,
+    Language.CSHARP: CSHARP,
+    Language.JAVASCRIPT: JAVASCRIPT,
+    Language.TYPESCRIPT: JAVASCRIPT,
+    Language.PHP: PHP,
+}
+"""The blocks of an answer in any other language are split by their indentation."""

@@ -1,6 +1,6 @@
 """Splits a source into declarations, and finds the names that each defines and the other declarations that it needs.
 
-`joining` uses this to keep only the needed parts of an answer. It works line by line and without a grammar: a
+This decides which parts of an answer are needed. It works line by line and without a grammar: a
 declaration ends at the end of a line where no bracket is open. When in doubt, an identifier counts as the use of a
 name, because an unnecessary declaration does less harm than a missing one.
 """
@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from halo_forge.verifiers.joining.braces import Lexer
+from halo_forge.answers.braces import Lexer
 
 INCLUDE = "#include"  # the name given to directives and `using namespace`, which define no name themselves
 _MAX_HEAD_CHARS = 1000  # anything longer is data, not the head of a declaration

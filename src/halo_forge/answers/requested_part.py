@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import re
 
+from halo_forge.answers.braces import Lexer
 from halo_forge.types import Problem, TestStyle
-from halo_forge.verifiers.joining.braces import Lexer
 
 _PART = "function|method|class|struct|template|type|trait|interface|enum|routine|procedure|header|library|structure"
 _WHOLE = "program|application|app|tool|utility|executable|script|game|server"
