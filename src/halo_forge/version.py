@@ -2,7 +2,7 @@
 
 __version__ = "1.6.0"
 
-JUDGE_REVISION = 18
+JUDGE_REVISION = 19
 """Is stored with each verdict. Raise it by one in every change that can give the same answer another verdict, and then
 run ``python -m tools.revision``. CONTRIBUTING.md has the rule."""
 

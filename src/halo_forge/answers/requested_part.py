@@ -6,9 +6,11 @@ Only prose can tell, so a doubt is decided for the answer: it needs ``main`` onl
 from __future__ import annotations
 
 import re
+from enum import Enum, auto
 
-from halo_forge.answers.braces import Lexer
-from halo_forge.types import Problem, TestStyle
+from halo_forge.answers.braces import LEXERS, Lexer
+from halo_forge.answers.declarations import declarations
+from halo_forge.types import Language, Problem, TestStyle
 
 _PART = "function|method|class|struct|template|type|trait|interface|enum|routine|procedure|header|library|structure"
 _WHOLE = "program|application|app|tool|utility|executable|script|game|server"
@@ -24,27 +26,47 @@ _DECLINES_MAIN = re.compile(r"(?:\b(?:no|not|without)|n't)\b[^.\n]{0,25}\bmain\b
 _HAS_BODY = re.compile(r"\{|=>|\b(?:type|struct)\b")
 
 
+class Request(Enum):
+    """What a prompt without tests asks for."""
+
+    PROGRAM = auto()
+    PART = auto()  # such as a function or a class
+    UNCLEAR = auto()
+
+
 def needs_no_main(problem: Problem, source: str, lexer: Lexer | None) -> bool:
     """Whether `source` defines something but no ``main``, and the problem asks for no more."""
     main = problem.language.info.main
-    if main is None or lexer is None or problem.test_style is not TestStyle.COMPILE or not _asks_for_part(problem):
+    if main is None or lexer is None or request_of(problem) in (None, Request.PROGRAM):
         return False
+    if problem.language is Language.JAVA and has_loose_methods(source, Language.JAVA):  # `main` may be among them
+        return True
     code = lexer.mask_literals(source)
     return _HAS_BODY.search(code) is not None and re.search(rf"\b{main}\s*\(", code) is None
 
 
-def _asks_for_part(problem: Problem) -> bool:
+def has_loose_methods(source: str, language: Language) -> bool:
+    """Whether a source has a method outside any class, in a language that does not allow that."""
+    items = declarations(source, LEXERS[language]) if language.info.needs_class else []
+    return any(item.key.endswith(")") and "record " not in item.head for item in items)
+
+
+def request_of(problem: Problem) -> Request | None:
+    """What a problem asks for; ``None`` if it has tests, which then decide."""
     prompt = problem.prompt
+    if problem.test_style is not TestStyle.COMPILE:
+        return None
     if problem.prompt_starts_program:
-        return prompt.rstrip().endswith("{")
+        return Request.PART if prompt.rstrip().endswith("{") else Request.PROGRAM
     if _DECLINES_MAIN.search(prompt):
-        return True
+        return Request.PART
     if _ASKS_FOR_MAIN.search(prompt):
-        return False
+        return Request.PROGRAM
 
     requested = [nouns for request in _REQUEST.finditer(prompt) if (nouns := list(_NOUN.finditer(request["object"])))]
     if any(noun[0].lower() == "program" for nouns in requested for noun in nouns[:1]):
-        return False
+        return Request.PROGRAM
     if requested:
-        return any(noun["part"] for noun in requested[0])
-    return re.search(r"(?i)\b(?:program|prints?|stdin|standard (?:in|out)put)\b", prompt) is None
+        return Request.PART if any(noun["part"] for noun in requested[0]) else Request.PROGRAM
+    mentions_program = re.search(r"(?i)\b(?:program|prints?|stdin|standard (?:in|out)put)\b", prompt)
+    return Request.PROGRAM if mentions_program else Request.UNCLEAR

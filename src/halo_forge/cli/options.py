@@ -358,7 +358,7 @@ class JudgingOptions(Options):
     ] = None
     compile_flags: Annotated[
         str | None,
-        Option(metavar="FLAGS", help="Replace the compiler's flags.", show_default="-w -O2, for C++ also -std=gnu++17"),
+        Option(metavar="FLAGS", help="Replace the compiler's flags.", show_default="C: -w -O2; C++: -O2 -std=gnu++17"),
     ] = None
     python: Annotated[
         str | None,

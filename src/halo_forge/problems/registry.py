@@ -139,6 +139,13 @@ def is_built_in(name: object) -> bool:
 
 def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     """The problems of a built-in set, a plug-in's set or a file; see `halo_forge.problems.load_problems`."""
+    loaded = _load(name_or_path, selection)
+    if not (is_built_in(name_or_path) or is_known_set(name_or_path)):
+        return loaded
+    return replace(loaded, problems=tuple(problem.with_fixed_standard() for problem in loaded.problems))
+
+
+def _load(name_or_path: str, selection: Selection) -> ProblemSet:
     if name_or_path in BUILT_IN:
         return BUILT_IN[name_or_path]().selected(selection)
     name, colon, number = name_or_path.partition(":")

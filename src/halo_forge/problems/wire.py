@@ -31,7 +31,7 @@ def to_wire(problem: Problem) -> JSONObject:
         if fields[name] is None:
             del fields[name]
     fields["language_is_inferred"] = may_take_other_language(problem)
-    for name in ("for_training", "other_readings", "language_is_inferred"):
+    for name in ("for_training", "other_readings", "language_is_inferred", "has_fixed_standard"):
         if not fields[name]:
             del fields[name]
     for name in ("metadata", "group", "shared_characters", "prompt_tokens", "function_is_guessed"):

@@ -48,7 +48,7 @@ from halo_forge.types import JSONObject
 FEW_TEST_PROBLEMS = 30  # with fewer, hardly any gain can be distinguished from chance
 NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
 _VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
-_DETAILS = ("energy", "gradient norm", "steps", "time", "compile rate", "loss")  # the least needed columns first
+_DETAILS = ("energy", "steps", "time", "generated", "compile rate")  # the least needed columns first
 _CLAIMS = {
     BETTER: "The trained model beats the untrained one under greedy decoding",
     WORSE: "The trained model is worse than the untrained one under greedy decoding",

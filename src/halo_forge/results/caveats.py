@@ -533,6 +533,18 @@ def _is_real_package(name: str, problems: Sequence[Problem]) -> bool:
     return name in _COMMON_PACKAGES or any(statement.search(text) for text in texts if text)
 
 
+def _missing_library(run: _JudgedRun) -> Iterator[Caveat]:
+    if not (libraries := by_frequency(run.symptoms.missing_libraries)):
+        return
+    problems = {name for _, affected in libraries for name in affected.problems}
+    total = Affected(sum(affected.samples for _, affected in libraries), problems)
+
+    listed = ", ".join(f"{name} ({affected.samples})" for name, affected in libraries[:_MAX_LISTED])
+    what = f"{run.share(total)} lack a library or a compiler flag, and count as failed: {listed}"
+    advice = "unless the model invented it, install it or name it in --compile-flags, and judge again with --rejudge"
+    yield _on_samples("missing_library", total, what + (", …" if len(libraries) > _MAX_LISTED else ""), advice)
+
+
 def _old_compiler(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.csharp_errors).samples and "mcs" in run.record.tools:
         what = (
@@ -570,7 +582,7 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     if (failure := run.result.common_failure) is None:
         return
     kinds = (_refused, _context_full, _prompt_too_long, _filtered, _only_reasoning, _cut_off, _other_language, _no_main)
-    causes = [caveat for check in (*kinds, _output_cap) for caveat in check(run)]
+    causes = [caveat for check in (*kinds, _output_cap, _missing_library) for caveat in check(run)]
     causes += (caveat for caveat in _answer_faults(run) if caveat.kind != AnswerFault.CHAT_AS_COMPLETION)
     if failure.reason == NO_CHANGE:  # an early ending explains only this reason
         causes += _episodes_cut_short(run)
@@ -613,6 +625,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _no_output,
     _no_main,
     _missing_package,
+    _missing_library,
     _old_compiler,
     _compared_by_content,
     _setting_refused,

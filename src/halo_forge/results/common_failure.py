@@ -23,7 +23,9 @@ _MAX_REASON_CHARS = 200
 _SCRIPTS = tuple(language for language in Language if language.info.is_interpreted)
 _QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^`']*[`']")  # 'x', "x", and a compiler's ‘x’, `x' or `x`
 _BARE_NAME = r"[\w$]+(?=\(\)| is not defined| is not a function|: command not found)|(?<=undefined: )\w+"
-_NAME_OR_NUMBER = re.compile(rf"\S*[./]\w\S*|{_BARE_NAME}|\d+")  # paths, names without quotes, and numbers
+_NAME_OR_NUMBER = re.compile(
+    rf"[^\s'\"‘`]*[./]\w[^\s'\"‘`]*|{_BARE_NAME}|\d+"
+)  # paths, names without quotes, and numbers
 _EXCEPTION_TYPE = re.compile(r"\.\w*(?:Error|Exception)\b|instance of '.*")  # in a dotted name, or as C++ quotes it
 _UNINFORMATIVE_LINE = re.compile(  # a line that says where, and not why
     r"\s|$|.*[:,]$|# "  # an indented or empty line, "Traceback (…):" or "# package"
@@ -56,7 +58,7 @@ class FailureReasons:
     _samples: int = 0
     _affected: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))  # by normalized reason
     _advice: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))  # by normalized reason
-    _examples: dict[tuple[str, str], str] = field(default_factory=dict)  # by that and the advice: one sample's reason
+    _shared: dict[str, list[str]] = field(default_factory=dict)  # by normalized reason: the pieces that all have
 
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
         self._samples += 1
@@ -67,7 +69,8 @@ class FailureReasons:
         if key in self._affected or len(self._affected) < _MAX_REASONS:
             self._affected[key].add(sample)
             self._advice[key][advice] += 1
-            self._examples[key, advice] = min(reason, self._examples.get((key, advice), reason))  # in any order
+            pieces = _pieces(reason, problem.entry_point)
+            self._shared[key] = _in_common(self._shared.get(key, pieces), pieces)
 
     def most_common(self, *, has_options: bool = True) -> CommonFailure | None:
         """The reason for which nearly all samples failed, if any. Advice names sampling options if `has_options`."""
@@ -77,7 +80,7 @@ class FailureReasons:
         if top.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(top.problems) < 2:
             return None
         advice = max(sorted(self._advice[key]), key=self._advice[key].__getitem__)  # that for most of the samples
-        reason = self._examples[key, advice]
+        reason = "".join(self._shared[key])
         if not has_options and _GENERATION_SETTING.search(advice):
             advice = "read some answers, and check the prompts and settings with which they were generated"
         return CommonFailure(samples=top.samples, problems=len(top.problems), reason=reason, advice=advice)
@@ -177,7 +180,16 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
         yield "the output has more in it than is expected", "say in the prompt that nothing else is to be printed"
 
 
+def _pieces(reason: str, entry_point: str | None) -> list[str]:
+    """The reason, split so that every second piece is a name, a number or a quoted text."""
+    name = "" if entry_point is None else rf"|\b{re.escape(entry_point)}\b"
+    return re.split(f"({_QUOTED_TEXT.pattern}|{_NAME_OR_NUMBER.pattern}{name})", reason)
+
+
+def _in_common(pieces: list[str], others: list[str]) -> list[str]:
+    return [piece if piece == other else "…" for piece, other in zip(pieces, others, strict=True)]
+
+
 def _normalized(reason: str, entry_point: str | None) -> str:
     """The reason without names and numbers, so that it is equal for different programs. An exception's type stays."""
-    without_name = reason if entry_point is None else re.sub(rf"\b{re.escape(entry_point)}\b", "…", reason)
-    return _NAME_OR_NUMBER.sub("…", _QUOTED_TEXT.sub("…", without_name)) + "".join(_EXCEPTION_TYPE.findall(reason))
+    return repr((_pieces(reason, entry_point)[::2], _EXCEPTION_TYPE.findall(reason)))

@@ -20,6 +20,7 @@ from halo_forge.answers.extract import (
 )
 from halo_forge.answers.extract.blocks import parse_blocks
 from halo_forge.results.answer_faults import WHOLE_PROGRAM_STYLES, AnswerFault, fault_of, is_code_cut
+from halo_forge.results.missing_libraries import missing_library
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict
 from halo_forge.types.episode import Ending, Episode
 from halo_forge.types.languages import other_name_pattern
@@ -100,6 +101,8 @@ class Symptoms:
     other_languages: dict[tuple[Language, Language], Affected] = field(default_factory=lambda: defaultdict(Affected))
     """by the language of the problem and that of the answer"""
     missing_modules: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    missing_libraries: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
+    """failed samples in languages other than Python, by the library or flag that they lack"""
     models: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
     """by the model that a server's reply names"""
     other_models: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
@@ -198,6 +201,8 @@ class Symptoms:
             self.other_languages[problem.language, language].add(sample)
         elif (name := _unknown_language(problem, sample, verdict)) is not None:
             self.unknown_languages[name].add(sample)
+        elif not problem.is_tree and (library := missing_library(verdict.detail, sample.text)) is not None:
+            self.missing_libraries[library].add(sample)
         elif _lacks_main(problem, sample, verdict):
             self.no_main.add(sample)
         elif is_compile_error and with_answer_language(problem, sample).language is Language.CSHARP:

@@ -30,6 +30,7 @@ LABELS = frozenset(
         "shared_characters",
         "language_is_inferred",
         "function_is_guessed",
+        "has_fixed_standard",  # such a problem is judged as before this field existed
         "fault",  # such a problem gets no verdict, and the reason may be this machine
     }
 )

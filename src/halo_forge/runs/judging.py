@@ -76,6 +76,7 @@ class ProtocolVerifier:
         return self.verifier.prepare(languages)
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        problem = problem.with_fixed_standard()
         program = self.protocol.judged(problem, sample)
         verdict = self.verifier.verify(problem, program)
         if verdict.outcome is not Outcome.TIME_LIMIT or self._times_reference is None or problem.solution is None:

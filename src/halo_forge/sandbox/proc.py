@@ -31,6 +31,7 @@ SOCKET_MB = 0.25  # approximate capacity of a socket's buffers (net.core.wmem_de
 # A line of /proc/PID/maps such as "7f00-7f80 rw-s 00000000 00:01 1034   /dev/zero (deleted)"
 _SHARED_MAPPING = re.compile(rb"^([0-9a-f]+)-([0-9a-f]+) \S+ \S+ \S+ (\d+) +/dev/zero \(deleted\)$", re.MULTILINE)
 _SOCKETS = re.compile(rb"^sockets: used (\d+)", re.MULTILINE)  # "sockets: used 12"
+_PF_FORKNOEXEC = 0x40
 _PR_SET_PDEATHSIG = 1
 _PR_GET_PDEATHSIG = 2
 _PR_GET_DUMPABLE = 3
@@ -50,6 +51,8 @@ class Stat(NamedTuple):
     threads: int
     virtual_mb: float
     rss_mb: float
+    parent: int = 0
+    is_copy: bool = False  # whether it was forked, and has not called exec since
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +63,7 @@ class TreeUsage:
     cpu_s: float = 0.0
     rss_mb: float = 0.0
     virtual_mb: float = 0.0
+    threads: int = 0
 
 
 @dataclass(slots=True)
@@ -96,6 +100,7 @@ class TreeMeter:
             cpu_s=self._unreaped_cpu_s + living_s - sum(self._shared_baseline_s.values()),
             rss_mb=sum(process.rss_mb for process in stats.values()),
             virtual_mb=sum(process.virtual_mb for process in stats.values()),
+            threads=sum(process.threads for process in stats.values()),
         )
 
 
@@ -165,6 +170,8 @@ def stat(pid: int) -> Stat | None:
         threads=int(values[17]),
         virtual_mb=int(values[20]) / 2**20,
         rss_mb=int(values[21]) * _PAGE_MB,
+        parent=int(values[1]),
+        is_copy=bool(int(values[6]) & _PF_FORKNOEXEC),
     )
 
 

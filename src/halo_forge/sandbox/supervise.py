@@ -122,6 +122,7 @@ def supervise(
         truncated=supervisor.stdout.truncated or supervisor.stderr.truncated,
         kept_waiting_s=supervisor.waits.longest_s,
         suspended_s=supervisor.clock.suspended_s,
+        peak_threads=supervisor.peak_threads,
     )
 
 
@@ -180,6 +181,7 @@ class _Supervisor:
         self.waits = proc.WaitMeter()
         self.killed_by: KilledBy | None = None
         self.peak_rss_mb: float | None = None
+        self.peak_threads = 0
         self.wall_s = self.cpu_s = 0.0
         # The last exact measurement of memory: its value, `size_mb` at that time (see `_tree_mb`), and when it expires.
         self._exact_mb = self._exact_at_size_mb = self._exact_until = 0.0
@@ -228,6 +230,7 @@ class _Supervisor:
             usage = self._usage()
             tree_mb, kernel_mb = min(tree_mb, self._tree_mb(usage)), min(kernel_mb, self._kernel_mb(usage))
         self.peak_rss_mb = max(tree_mb, self.peak_rss_mb or 0.0)
+        self.peak_threads = max(usage.threads, self.peak_threads)
         self.cpu_s = usage.cpu_s
         if tree_mb + kernel_mb > max_mb:
             self.killed_by = KilledBy.MEMORY

@@ -37,7 +37,7 @@ class LanguageInfo:
         other_names: aliases in problem files and as tags of fenced code.
         main: the function at which a program starts; ``None`` if it starts at the first line.
         close_to: the language whose fence tag answers often use by mistake.
-        joinable: whether code from several blocks of an answer can simply be concatenated into one program.
+        needs_class: whether every function has to be in a class.
         comment: marker of a comment that extends to the end of the line.
         is_interpreted: whether "compiling" only checks the syntax.
         predefined: keywords and common names of the standard library. A missing one only lets a completion run longer.
@@ -51,7 +51,7 @@ class LanguageInfo:
     syntax: Syntax = Syntax.BRACES
     main: str | None = None
     close_to: str | None = None
-    joinable: bool = False
+    needs_class: bool = False
     comment: str = "//"
     is_interpreted: bool = False
     predefined: str = ""
@@ -79,7 +79,6 @@ class Language(StrEnum):
             other_names=("h", "c99", "c11"),
             main="main",
             close_to="cpp",
-            joinable=True,
             predefined=f"{_C_WORDS} size_t NULL printf malloc calloc free strlen strcmp strcpy memset abs fabs sqrt "
             "pow",
             octal_escapes=True,
@@ -94,7 +93,6 @@ class Language(StrEnum):
             other_names=("c++", "hpp", "hxx", "cplusplus", "c++11", "c++14", "c++17", "c++20"),
             main="main",
             close_to="c",
-            joinable=True,
             predefined=f"{_C_WORDS} string vector",
             octal_escapes=True,
         ),
@@ -106,7 +104,6 @@ class Language(StrEnum):
             "py",
             other_names=("python3", "py3"),
             syntax=Syntax.PYTHON,
-            joinable=True,
             comment="#",
             is_interpreted=True,
             octal_escapes=True,
@@ -119,7 +116,6 @@ class Language(StrEnum):
             "Rust",
             "rs",
             main="main",
-            joinable=True,
             predefined="let mut in as match loop i32 i64 u32 u64 isize usize f64 bool char str vec Vec String Some "
             "None",
         ),
@@ -142,6 +138,7 @@ class Language(StrEnum):
             "Java",
             "java",
             main="main",
+            needs_class=True,
             octal_escapes=True,
             utf_16_escapes=True,
             predefined=f"{_C_WORDS} boolean final var Math String StringBuilder Integer Long Double Character System "
@@ -156,7 +153,6 @@ class Language(StrEnum):
             ("mjs",),
             ("jsx", "node"),
             close_to="typescript",
-            joinable=True,
             is_interpreted=True,
             utf_16_escapes=True,
             predefined=_JAVASCRIPT_WORDS,
@@ -169,7 +165,6 @@ class Language(StrEnum):
             "ts",
             other_names=("tsx",),
             close_to="javascript",
-            joinable=True,
             utf_16_escapes=True,
             predefined=f"{_JAVASCRIPT_WORDS} number string boolean any as",
         ),
@@ -181,6 +176,7 @@ class Language(StrEnum):
             "cs",
             other_names=("c#",),
             main="Main",
+            needs_class=True,
             utf_16_escapes=True,
             predefined=f"{_C_WORDS} var string foreach in out Math Convert Console String Array List Dictionary "
             "HashSet",
@@ -202,7 +198,6 @@ class Language(StrEnum):
             "sh",
             other_names=("shell", "zsh"),
             syntax=Syntax.SHELL,
-            joinable=True,
             comment="#",
             is_interpreted=True,
         ),

@@ -78,7 +78,7 @@ class Limits:
     memory_mb: int = 512
     output_bytes: int = 4 * 1024 * 1024  # for stdout and stderr each
     file_mb: int = 64  # largest single file; the total size of /tmp is limited too
-    processes: int = 64
+    processes: int = 256  # threads count too
 
 
 @dataclass(frozen=True, slots=True)
@@ -288,6 +288,8 @@ class Problem:
         calls: the cases of a function, for which the judge generates the suite. `tests` then only shows them.
         other_readings: what else the row's cases may mean; see `halo_forge.verifiers.readings`. They are not hashed.
         function_is_guessed: whether the tests call one of several functions that the prompt mentions.
+        has_fixed_standard: whether scores are compared with published ones, so that an answer gets no second try with
+            a standard that the prompt does not ask for.
     """
 
     id: str
@@ -335,6 +337,7 @@ class Problem:
     calls: Calls | None = None
     other_readings: tuple[OtherReading, ...] = ()
     function_is_guessed: bool = field(default=False, compare=False)
+    has_fixed_standard: bool = field(default=False, compare=False)
 
     @property
     def prompt_starts_program(self) -> bool:
@@ -448,6 +451,10 @@ class Problem:
     def in_training(self) -> Problem:
         """A copy of the problem with `for_training` set."""
         return self._with(for_training=True)
+
+    def with_fixed_standard(self) -> Problem:
+        """A copy of the problem with `has_fixed_standard` set."""
+        return self._with(has_fixed_standard=True)
 
     def _with(self, **unhashed_fields: object) -> Problem:
         copy = object.__new__(type(self))  # `replace` would load tests that are on disk, and lose the hash

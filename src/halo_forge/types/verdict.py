@@ -60,6 +60,7 @@ class Execution:
         result: the output on a separate file descriptor, such as a compiled binary or the test runner's report. An
             answer can write to it only if it runs in the process of its tests.
         suspended_s: how long halo-forge was suspended meanwhile. It is not part of `wall_s`.
+        peak_threads: the most processes and threads that a measurement has seen; 0 for very short runs.
     """
 
     exit_code: int | None
@@ -74,6 +75,7 @@ class Execution:
     kept_waiting_s: float = 0.0
     result: bytes = b""
     suspended_s: float = 0.0
+    peak_threads: int = 0
 
     @property
     def failure_reason(self) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 import time
 from collections.abc import Mapping
@@ -43,6 +44,8 @@ _STACK_OVERFLOW_MESSAGES = (
     b"Maximum call stack size",
     b"RecursionError",
 )
+# How runtimes report EAGAIN
+_NO_THREAD = re.compile(r"(?i)resource temporarily unavailable|(?:start|create) (?:new|native) (?:OS )?thread")
 _NEARLY_FULL = 0.9  # a crash after using this share of the memory limit counts as out of memory
 _DEFAULT_STACK_MB = 8
 _STACK_SHARE = 0.8  # share of the memory limit, so that endless recursion overflows the stack before it hits that limit
@@ -198,11 +201,29 @@ def shorten(text: str) -> str:
 
 
 def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str] | None:
-    """How a run failed, or ``None`` if it ended with exit status 0 within its limits.
+    """How a run failed, or ``None`` if it ended with exit status 0 within its limits."""
+    if (failed := _failure(execution, limits)) is None:
+        return None
+    outcome, detail = failed
+    return outcome, with_process_limit(detail, execution, limits)
 
-    The output is searched only for a runtime's message that memory ran out.
-    """
+
+def with_process_limit(detail: str, execution: Execution, limits: ResourceLimits) -> str:
+    """The detail of a failure, with the limit on threads if the program has met it. That limit kills nothing."""
+    limit = f"{limits.processes} processes and threads (process_limit)"
+    if limit in detail:
+        return detail
+    if execution.peak_threads >= limits.processes:
+        return f"{detail.rstrip()}\nnote: the program reached its limit of {limit}"
+    if _NO_THREAD.search(detail) or _NO_THREAD.search(execution.stderr.decode(errors="replace")):
+        return f"{detail.rstrip()}\nnote: a program may have at most {limit}"  # it may end before it is measured
+    return detail
+
+
+def _failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str] | None:
+    """The output is searched only for a runtime's message that memory ran out."""
     says_out_of_memory = any(hint in execution.stderr for hint in _OUT_OF_MEMORY_MESSAGES)
+    says_out_of_memory &= b"unable to create native thread" not in execution.stderr  # Java's OutOfMemoryError
     # An out-of-memory report may itself exceed the output limit (Go's lists all goroutines). That is a memory failure.
     is_long_report = (
         says_out_of_memory

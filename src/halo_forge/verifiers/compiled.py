@@ -22,7 +22,7 @@ from pathlib import Path
 
 from halo_forge._util.verbose import show_once
 from halo_forge.answers.extract import Refusal, extract_program
-from halo_forge.answers.requested_part import needs_no_main
+from halo_forge.answers.requested_part import has_loose_methods, needs_no_main
 from halo_forge.errors import JudgeError, ToolchainError, convert_errors, quote
 from halo_forge.sandbox.base import RESULT_FD, RESULT_PATH, Command, ResourceLimits
 from halo_forge.types import (
@@ -115,7 +115,7 @@ class CompiledVerifier:
     _test_errors: dict[str, str] = field(default_factory=dict)  # cache of `_error_in_tests`, by problem hash
     _details_without_answer: dict[str, str] = field(default_factory=dict)  # by problem hash
     _frameworks: dict[tuple[Language, str], Toolchain | str] = field(default_factory=dict)  # or why it does not work
-    _of_standards: dict[str, CompiledVerifier | None] = field(default_factory=dict)  # by the standard's flag
+    _second_tries: dict[tuple[Language, tuple[str, ...]], CompiledVerifier | None] = field(default_factory=dict)
     _set_up_lock: threading.Lock = field(default_factory=threading.Lock)
 
     @property
@@ -200,29 +200,28 @@ class CompiledVerifier:
         if verdict.outcome is not Outcome.COMPILE_ERROR or self.context.compile_flags is not None:
             return verdict
 
-        # The default standard comes first, because published scores have it, and a newer one breaks some programs.
+        # The default flags come first, because published scores have them, and others break some programs.
         spec = self.specs[problem.language]
-        flag = spec.newer_standard and spec.newer_standard(problem.prompt, verdict.detail)
-        newer = self._with_standard(spec, flag) if flag else None
-        return verdict if newer is None else newer.verify(problem, sample)
+        flags = spec.flags if spec.second_try is None else spec.second_try(spec.flags, problem, verdict.detail)
+        other = None if flags == spec.flags else self._with_flags(spec, flags)
+        second = verdict if other is None else other.verify(problem, sample)
+        return second if second.compiled or not spec.keeps_first_errors else verdict
 
     def check_compiler(self, language: Language, errors: str) -> None:
         """After a compile that gave `errors`, raise `JudgeError` if the toolchain has stopped working."""
         self._health[language].check(is_ordinary=_POSITION.search(errors) is not None)
 
-    def _with_standard(self, spec: CompiledLanguage, flag: str) -> CompiledVerifier | None:
-        """A verifier with `flag` in place of the default standard; ``None`` if the compiler does not know it."""
+    def _with_flags(self, spec: CompiledLanguage, flags: tuple[str, ...]) -> CompiledVerifier | None:
+        """A verifier with these default flags; ``None`` if they do not work on this machine."""
+        key = (spec.language, flags)
         with self._set_up_lock:
-            if flag not in self._of_standards:
-                option = flag.partition("=")[0]
-                flags = tuple(flag if given.startswith(f"{option}=") else given for given in spec.flags)
-                newer_spec = replace(spec, flags=flags, newer_standard=None)
-                verifier = CompiledVerifier(self.name, {spec.language: newer_spec}, self.context)
-                self._of_standards[flag] = None
+            if key not in self._second_tries:
+                verifier = CompiledVerifier(self.name, {spec.language: replace(spec, flags=flags)}, self.context)
+                self._second_tries[key] = None
                 with suppress(ToolchainError):
                     verifier.prepare(verifier.languages)
-                    self._of_standards[flag] = verifier
-            return self._of_standards[flag]
+                    self._second_tries[key] = verifier
+            return self._second_tries[key]
 
     def _verify(self, problem: Problem, sample: Sample) -> Verdict:
         builder = VerdictBuilder(sample)
@@ -235,12 +234,17 @@ class CompiledVerifier:
         toolchain = self.toolchains[problem.language]
         spec, is_interactive = toolchain.spec, problem.test_style is TestStyle.INTERACTIVE
         source = spec.complete(problem.program_of(code, sample.form))
+        errors = ""
         if needs_no_main(problem, source, spec.lexer):
             whole = f"{source}\n{spec.tests.empty}\n" if spec.with_main is None else spec.with_main(source)
             names = spec.names_for(whole)
-            with suppress(CompileError):  # the messages for the unchanged source are clearer
+            try:
                 _, builder.warned = self.compile(toolchain, names, _source_files(Program(whole, names)))
                 return builder.build(Outcome.ACCEPTED, compiled=True, detail=_ONLY_COMPILED)
+            except CompileError as error:
+                # The unchanged source may still compile. Its errors may start with the missing main function or class.
+                if spec.with_main is None or has_loose_methods(source, problem.language):
+                    errors = str(error)
 
         program = Program(source, spec.names_for(source))
         inputs = [case.stdin for case in problem.cases] if spec.run and not is_interactive else []
@@ -248,7 +252,8 @@ class CompiledVerifier:
         try:
             runs, files, builder.warned = self._build(toolchain, program, inputs, limits)
         except CompileError as error:
-            return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=str(error))
+            errors = errors or str(error)
+            return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=errors, errors=errors)
 
         if not problem.cases:
             return builder.build(Outcome.ACCEPTED, compiled=True, detail=_ONLY_COMPILED)
@@ -418,7 +423,8 @@ class CompiledVerifier:
                 _, exceeded = limit_failure(execution.killed_by, command.limits)
                 raise CompileError(f"the compiler {exceeded}\n{output}", execution.killed_by)
             raise CompileError(output or failed[1])
-        warned = _WARNING.search(execution.stderr + execution.stdout) is not None
+        counts_warnings = self.context.compile_flags is not None or not spec.ignores_default_warnings
+        warned = counts_warnings and _WARNING.search(execution.stderr + execution.stdout) is not None
         if not spec.product:  # the source was only checked
             return files, warned
         if not execution.result:

@@ -20,7 +20,7 @@ from halo_forge.answers.braces import Lexer
 from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import PATH
-from halo_forge.types import Execution, Language
+from halo_forge.types import Execution, Language, Problem
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.headers import Headers
 from halo_forge.verifiers.joining import JoinedTests, SourceNames
@@ -94,7 +94,10 @@ class CompiledLanguage:
         tests: how an answer and tests become one program.
         flags: the default flags; --compile-flags replaces all of them.
         with_flags: returns the toolchain for the user's flags, if they change more than `flags`.
-        newer_standard: given a prompt and the compiler's errors, the flag of a newer standard that either asks for.
+        second_try: given the flags, the problem and the compiler's errors, the flags with which to compile again.
+            It returns the same flags if there is nothing more to try. The user's own flags get no second try.
+        keeps_first_errors: whether a failed second try shows the errors of the first, because it is stricter.
+        ignores_default_warnings: whether only the user's flags set `Verdict.warned`, which lowers a partial reward.
         libraries: the flags for the linker, which ignores a library that precedes the source.
         compile_directories, run_directories: the host's directories that the flags name.
         has_shadow_memory: see `ResourceLimits`.
@@ -139,7 +142,9 @@ class CompiledLanguage:
     non_heap_mb: int = 0
     read_only: tuple[str, ...] = ()
     preferred: CompiledLanguage | None = None
-    newer_standard: Callable[[str, str], str | None] | None = None
+    second_try: Callable[[tuple[str, ...], Problem, str], tuple[str, ...]] | None = None
+    keeps_first_errors: bool = False
+    ignores_default_warnings: bool = False
     lexer: Lexer | None = None
     with_main: Callable[[str], str] | None = None
 
@@ -223,6 +228,11 @@ class Toolchain:
     def _format(self, text: str, names: SourceNames, limits: ResourceLimits) -> str:
         heap_mb = max(_MIN_HEAP_MB, limits.memory_mb - self.spec.non_heap_mb)
         return text.format(**self.tools, source=names.source, main=names.main, heap_mb=heap_mb, warm=self.warm)
+
+
+def with_flag_replaced(flags: tuple[str, ...], old: str, new: str) -> tuple[str, ...]:
+    """The flags with `new` in place of `old`."""
+    return tuple(new if flag == old else flag for flag in flags)
 
 
 def literal(text: str) -> str:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.answers.extract import extract_code, extract_program
-from halo_forge.answers.extract.choice import is_finished_code
 from halo_forge.answers.extract.code import Code
+from halo_forge.answers.extract.completeness import is_finished_code
 from halo_forge.types import Case, Language, Problem, Sample
 
 

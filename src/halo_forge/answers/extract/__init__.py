@@ -3,18 +3,18 @@
 The answer may contain markdown fences of all usual shapes, raw code with or without prose around it, reasoning blocks
 and special tokens. ``None`` means that it contains no code. Nothing is executed or repaired: the result is a slice of
 the answer, or several parts of it joined together. The only things removed are the byte order mark, CR before LF, outer
-blank lines, the indentation or quote marks of a block, and the includes of the answer's own headers.
+blank lines, the indentation or quote marks of a block, and what `linking` removes to join files.
 
 `turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
-`blocks` finds the code, and `choice` decides which block is the program. The patterns of all languages are in `syntax`.
+`blocks` finds the code, `choice` decides which block is the program, and `assembly` adds what it needs from the others.
+Both look at the `top_level` of each block. The patterns of all languages are in `syntax`.
 A program in a different language is the last resort, because it is what the model answered. `completions` finds where
 the continuation of a prompt ends, `infilling` fills in the middle, and `early_stop` finds where an answer can stop.
 
 Limits. This is not a parser: it uses line patterns, and a scanner that knows comments and strings. It can mistake
 unfenced prose for code, or the reverse; in doubt, text is kept. Comments alone do not count as code, nor does unfenced
 code in a different language. If the chat template opened the reasoning and the text ends before the closing tag, the
-reasoning can't be distinguished from an answer, unless the engine restored the opening tag. Java classes in several
-blocks are not merged.
+reasoning can't be distinguished from an answer, unless the engine restored the opening tag.
 
 Samples that are too long are refused first, because extraction takes time and memory in halo-forge itself, where no
 sandbox limits them. Every step takes linear time: patterns are anchored to a line or possessive, and searches beyond a
@@ -35,11 +35,12 @@ from halo_forge.answers.extract.completions import reclassify_completion, trim_c
 from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
+from halo_forge.answers.requested_part import request_of
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
 from halo_forge.types.languages import Language
 
-# A short line that names a header, as a heading or a comment: "**stack.h**", "// File: stack.hpp"
-_NAMED_HEADER = re.compile(r"^(?!.{0,20}# ?include).{0,60}?(?<![\w-])([\w-]{1,60}\.h(?:pp)?)\b.{0,30}$", re.M)
+# A short line that names a file, as a heading or a comment: "**stack.h**", "// File: stack.hpp"
+_NAMED_FILE = re.compile(r"^(?!.{0,20}# ?include).{0,60}?(?<![\w-])([\w-]{1,60}\.(?:h|hpp|py|php))\b.{0,30}$", re.M)
 
 
 def is_only_reasoning(text: str) -> bool:
@@ -81,7 +82,7 @@ def _extract(text: str, expected: ExpectedProgram) -> str | None:
         return None
     blocks, outside = parse_blocks(strip_blank_lines(unwrap(without_special_tokens(answer, language))), language)
     code = (
-        choose(blocks, expected, worst=Fit.OTHER_TAG, own_headers=set(_NAMED_HEADER.findall(answer)))
+        choose(blocks, expected, worst=Fit.OTHER_TAG, own_files=set(_NAMED_FILE.findall(answer)))
         # No fence contains a program in this language, so search the text between them.
         or choose(unfenced_blocks(outside, language), expected, worst=Fit.OTHER_TAG)
         or choose(blocks, expected, worst=Fit.LAST_RESORT)
@@ -132,7 +133,9 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
         return trim_completion(problem, without_special_tokens(sample.text, problem.language))
     arguments = (
         sample.text,
-        ExpectedProgram(problem.language, problem.entry_point, problem.tests, gives_input(problem)),
+        ExpectedProgram(
+            problem.language, problem.entry_point, problem.tests, gives_input(problem), request_of(problem)
+        ),
     )
     if getattr(_last_extraction, "arguments", None) != arguments:
         _last_extraction.arguments, _last_extraction.code = arguments, _extract(*arguments)

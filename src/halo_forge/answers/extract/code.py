@@ -49,6 +49,14 @@ _NOT_A_MEMBER = r"(?<![\w.])(?<!->)(?<!::)"  # not the f of a.f, a->f or a::f
 _USED = re.compile(rf"{_NOT_A_MEMBER}[A-Za-z_]\w*+(?![ \t]*=[^=])")  # also skips names of keyword arguments
 # In languages with typed declarations not all variables are found, so only calls and types count as used.
 _USED_TYPED = re.compile(rf"{_NOT_A_MEMBER}(?:[A-Z]\w*+|[a-z_]\w*+(?=[ \t]*\())")
+# Local variables and parameters in those languages: "int n =", "Node *next;", "let mut n", "a, b :=", "n: u32"
+_DECLARED = re.compile(
+    r"(?:\b(?!(?:return|new|else|case|in|as|range|struct|throw)\b)\w++|[>\]])"
+    r"(?: ++[*&]*+|[*&]++ )([a-z_]\w*+) *+(?=[=;,:)\[])"
+    r"|\b(\w++)(?=(?:, \w++){0,3} ?:[= ])"
+)
+# "use stack::Stack;" and "import shop.Cart;", unless they name the standard library
+_OWN_IMPORT = re.compile(r"^(?:pub )?(?:use|import) (?!(?:std|core|javax?)\b)([\w:.{}, ]++);", re.M)
 _BUILT_IN = frozenset(dir(builtins))
 # An #include line imports this name. All code counts as using it, so the #include lines of earlier blocks are needed.
 INCLUDE = "include"
@@ -139,6 +147,23 @@ class Code:
         if self.language is Language.PYTHON:  # an earlier block may have had a variable called sum
             used -= {name for name in used & _BUILT_IN if f"{name}(" in self.masked}
         return used - self.bound - self.provided
+
+    @cached_property
+    def free_names(self) -> set[str]:
+        """Like `undefined`, but in typed languages also with global variables and types in lower case."""
+        if self.is_script:
+            return self.undefined
+        local = {name for names in _DECLARED.findall(self.masked) for name in names}
+        used = set(re.findall(r"(?<![\w.])(?<!->)[A-Za-z_]\w*+", self.masked))
+        if self.language is Language.GO:  # New in stack.New, if the package is a file of the answer
+            packages = set(re.findall(r'/(\w++)"', self.text))
+            used.update(name for owner, name in re.findall(r"\b(\w++)\.(\w++)", self.masked) if owner in packages)
+        return self.undefined | (used - local - self.provided)
+
+    @cached_property
+    def own_imports(self) -> set[str]:
+        """The imported names of Rust or Java that may come from another file of the answer."""
+        return {name for path in _OWN_IMPORT.findall(self.masked) for name in _WORD.findall(path)}
 
     @cached_property
     def is_program(self) -> bool:

@@ -23,8 +23,9 @@ from typing import ClassVar
 from halo_forge._util.text import without_spaces
 from halo_forge.answers.extract import extract_program, normalize
 from halo_forge.answers.extract.blocks import parse_blocks
-from halo_forge.answers.extract.choice import MAX_TEST_CHARS, gives_input, is_finished_code
+from halo_forge.answers.extract.choice import MAX_TEST_CHARS, gives_input
 from halo_forge.answers.extract.code import INCLUDE, Code
+from halo_forge.answers.extract.completeness import is_finished_code
 from halo_forge.answers.extract.literals import open_literal
 from halo_forge.answers.extract.turn import strip_reasoning
 from halo_forge.types import FinishReason, Problem, Sample, thinking

@@ -9,7 +9,7 @@ long answer may be a single line, and trying every division would take quadratic
 
 import re
 
-from halo_forge.types.languages import Syntax, name_pattern
+from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Syntax, name_pattern
 
 # Known tags that are not programming languages. A fence with any known tag opens a block, even inside an unclosed one.
 TEXT_TAGS = frozenset(
@@ -143,7 +143,13 @@ LIKELY_CODE = {
     ),
 }
 # Unfenced prose: line starts that are never code outside strings and comments.
-_WORD = r"(?:\*\*)?(?:[A-Za-z][\w'\u2019-]*+|`[^`\n]+`)(?:\*\*)?[,:.!?]?"
+_WORD = r"(?:\*\*)?(?:[^\W\d_][\w'\u2019-]*+(?:\(\))?|`[^`\n]+`)(?:\*\*)?[,:.!?]?"
+# A line of several words that assigns nothing, and starts no comment or long string
+_SENTENCE = (
+    r"(?![\w.,:\[\] ]*+[-+*/]?=|\w++::|[^\n]*?(?:(?<![Cc])#|//|/\*|\"{3}|'{3}))"
+    r"(?=[^\n]*?(?:[^\W\d] [\w(`]|[^\x00-\x7f]))[^\n]*\S"
+)
+_FILE_NAME = rf"[*`]*+(?:File: )?(?:[\w-]++/)*[\w-]++\.(?:h|hpp|{'|'.join(LANGUAGE_BY_EXTENSION)})[*`]*+"  # src/lib.rs
 _PROSE_LINES = (
     # "- This function adds two numbers": four words, and the line does not end as code does
     rf"(?:[-*+>][ \t]+|\d{{1,3}}[.)][ \t]+)?(?=[A-Z`*])(?![A-Z]{{2}}){_WORD}(?:[ \t]{_WORD}){{3}}"
@@ -154,13 +160,25 @@ _PROSE_LINES = (
     r"\*\*[A-Z][^*\n]*\*\*:?$|(?:-{3,}|\*{3,})$|\[/?(?:PYTHON|CODE|INST)\]$|</?(?:answer|solution|response|code)>$",
     # <plan>, but not the <T> of a generic method, or common HTML
     r"(?P<tag></?(?!(?:html|head|body|div|table|tr|td|ul|ol|li|form|pre|script|style)>)[A-Za-z][\w-]++>)[ \t]*$",
-    r"[^\x00-\x7f][^=(){};\n]*$",  # starts with a non-ASCII character, as Chinese prose does
+    # It starts with a non-ASCII character, as Chinese prose does, and is no assignment, call or declaration.
+    r"(?=[^\x00-\x7f])(?:[^=(){};\n]*$|(?![\w.,:\[\] ]*+[-+*/]?=|[\w.]++\([^\n]*\)[ \t]*+(?:#|$)|[^\n]*(?://|[;{}(,\\]$))"
+    r"[^\n]*$)",
+    # "Call total(3) to get 6.", "Usage (with g++):"
+    rf"(?:[-*+][ \t]++|\d{{1,3}}[.)][ \t]++)?(?=[A-Z`]|\*\*){_SENTENCE}(?<=[.!?:])(?<! :)[ \t]*+$",
+    rf"{_FILE_NAME}:[*`]*+[ \t]*+$",
+)
+# In a shell, these lines would be commands.
+_PROSE_OUTSIDE_SHELL = (
+    rf"(?=[a-z\d*-]){_SENTENCE}(?<=[^\x00-\x7f][.!?]|.[\u3002\uff01\uff1a\uff1f\u0964])[ \t]*+$",  # starts with a name
+    rf"{_FILE_NAME}[ \t]*+$",
 )
 _LANGUAGE_LABEL = rf"(?:{name_pattern()}|(?i:csharp|python3))$"  # alone on a line
 PROSE = {
     # Headings are harmless in languages in which "#" starts a comment. In bash a bare "python3" is a command.
-    Syntax.BRACES: _line_starts(*_PROSE_LINES, _LANGUAGE_LABEL, r"#{1,6}[ \t]+[A-Z*][^\n]*$", indent=""),
-    Syntax.PYTHON: _line_starts(*_PROSE_LINES, _LANGUAGE_LABEL, indent=""),
+    Syntax.BRACES: _line_starts(
+        *_PROSE_LINES, *_PROSE_OUTSIDE_SHELL, _LANGUAGE_LABEL, r"#{1,6}[ \t]+[A-Z*][^\n]*$", indent=""
+    ),
+    Syntax.PYTHON: _line_starts(*_PROSE_LINES, *_PROSE_OUTSIDE_SHELL, _LANGUAGE_LABEL, indent=""),
     Syntax.SHELL: _line_starts(*_PROSE_LINES, indent=""),
 }
 # The names that a block defines and, in the group "imports", those that it imports.

@@ -271,6 +271,7 @@ class DecideOptions(AllGroups):  # they apply to both models
     price_out: Annotated[list[float] | None, _price_of_each("generated tokens")] = None  # type: ignore[assignment]
     price_cached: Annotated[list[float] | None, _price_of_each("cached tokens")] = None  # type: ignore[assignment]
     price_cache_write: Annotated[list[float] | None, _price_of_each("cache writes")] = None  # type: ignore[assignment]
+    context: typer.Context  # for `typed_options`
     dry_run: options.DryRun = False
     max_samples: options.MaxSamples = None
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "in results/")] = None

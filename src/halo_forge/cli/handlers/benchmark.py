@@ -8,6 +8,7 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions
+from halo_forge.cli.handlers.hardware import explain_missing_figures
 from halo_forge.cli.terminal import changed_command, err, out, print_plan, stoppable, suggest, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
 from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently
@@ -58,7 +59,9 @@ def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
     show = partial(_print_result, as_json=as_json, has_page=spec.html is not None, has_own_ks=spec.k is not None)
     hint = HOW_TO_RESUME + ("; leave out --rejudge too, to keep the new verdicts" if spec.rejudge else "")
     with stoppable() as cancel, Display(err(), show) as display:
-        return _exit_status(execute(spec, display, cancel, hint=hint))
+        result = execute(spec, display, cancel, hint=hint)
+        explain_missing_figures(options.context, result.hardware)
+        return _exit_status(result)
 
 
 def _exit_status(result: Result) -> int:

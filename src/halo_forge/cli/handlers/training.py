@@ -6,6 +6,7 @@ from collections.abc import Collection
 from typing import Any
 
 from halo_forge.cli.commands.training import FullOptions, RaftOptions, SftOptions
+from halo_forge.cli.handlers.hardware import explain_missing_gpu
 from halo_forge.cli.terminal import err, out, print_json, print_plan, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
 from halo_forge.host import program, shell_join
@@ -19,6 +20,7 @@ from halo_forge.training.spec import FullSpec, RaftSpec, SftSpec
 
 
 def _settings(options: RaftOptions | SftOptions, keys: Collection[str]) -> dict[str, Any]:
+    explain_missing_gpu(options.context)
     settings = given_options(options, keys)
     if options.config is None:
         return settings

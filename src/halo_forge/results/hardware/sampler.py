@@ -5,8 +5,9 @@ CPU. The difference between two readings is stored as a time `Slice`. Measuring 
 hangs, the thread is abandoned. If a vendor's library raises an exception, the value is unknown, the reason is
 recorded, and the next reading tries again.
 
-Limits: resident memory is summed over processes, so shared pages are counted once for each process. Programs that start
-and end between two readings are missed. A CPU's counter that is reset near its maximum seems to have wrapped.
+Limits: resident memory is summed over processes, so shared libraries count once for each process. A forked child
+counts only with what it has beyond its parent. Programs that start and end between two readings are missed.
+A CPU's counter that is reset near its maximum seems to have wrapped.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from halo_forge.results.hardware.session import (
     merge_pairs,
     merge_slices,
 )
-from halo_forge.sandbox.proc import stat, tree
+from halo_forge.sandbox.proc import Stat, stat, tree
 
 _log = logging.getLogger(__name__)
 
@@ -78,7 +79,8 @@ class HostReading:
 def read_host() -> HostReading:
     """Read the machine's current memory use and CPU time, and the processes of this run."""
     pids = tree(os.getpid())
-    resident_mb = sum(process.rss_mb for pid in pids if (process := stat(pid)) is not None)
+    processes = {pid: process for pid in pids if (process := stat(pid)) is not None}
+    resident_mb = sum(_own_mb(process, processes.get(process.parent)) for process in processes.values())
     memory, times = psutil.virtual_memory(), psutil.cpu_times()
     total_s = sum(times) - times.guest - times.guest_nice  # guest time is already included in user time
     return HostReading(
@@ -88,6 +90,11 @@ def read_host() -> HostReading:
         busy_s=total_s - times.idle - times.iowait,
         total_s=total_s,
     )
+
+
+def _own_mb(process: Stat, parent: Stat | None) -> float:
+    """Until a child calls exec, it shows its parent's memory, and that may hold a whole model."""
+    return max(0.0, process.rss_mb - parent.rss_mb) if process.is_copy and parent is not None else process.rss_mb
 
 
 @contextmanager

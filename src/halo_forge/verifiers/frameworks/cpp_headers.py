@@ -33,7 +33,8 @@ _MAY_AFFECT_HEADERS = re.compile(r"[#\\]|%:|<%|%>|\?\?|\b_[_A-Z]|\bnamespace\s+s
 def framework_includes(spec: CompiledLanguage) -> tuple[bytes, ...]:
     """Our texts that include a framework. Empty if `spec` has no framework, or flags that rule out precompiling it."""
     # A precompiled header loses the pragmas that silence a framework's warnings, and NDEBUG ends after the answer.
-    if not spec.tests.writes_report or "-w" not in spec.flags or any("NDEBUG" in flag for flag in spec.flags):
+    asks_for_warnings = "-w" not in spec.flags and any(flag.startswith(("-W", "-pedantic")) for flag in spec.flags)
+    if not spec.tests.writes_report or asks_for_warnings or any("NDEBUG" in flag for flag in spec.flags):
         return ()
     return tuple(_from_guard(source_file(__package__, name)) for name in ("catch2.hpp", "catch3.hpp", "doctest.hpp"))
 

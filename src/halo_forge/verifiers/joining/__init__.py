@@ -1,6 +1,6 @@
 """Joins an answer and the tests of a problem into one program (`TestStyle.PROGRAM`).
 
-`braces` and `declarations` parse what languages with braces have in common, `classes` is for Java and C#, and
+`halo_forge.answers.declarations` reads the languages with braces, `classes` is for Java and C#, and
 `libraries` has replacements for libraries that tests import. The rest is in `halo_forge.verifiers.languages`.
 
 The published method (MultiPL-E, Cassano et al. 2022, arXiv:2208.08227) is ``prompt + completion + tests``. There a

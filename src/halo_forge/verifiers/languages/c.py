@@ -20,7 +20,7 @@ from halo_forge._util.scripts import shell_script
 from halo_forge.answers.braces import C_FAMILY
 from halo_forge.answers.declarations import Declaration, is_main, remove_declarations
 from halo_forge.errors import JudgeError
-from halo_forge.types import Language
+from halo_forge.types import Language, Problem
 from halo_forge.verifiers.headers import PREFIX_HEADER, RENAME_MAIN, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports, split_tests
 from halo_forge.verifiers.joining.includes import C_HEADERS, missing_headers
@@ -210,10 +210,17 @@ def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
 
 def with_compiler(gcc: CompiledLanguage, compiler: Tool, *arguments: str) -> CompiledLanguage:
     """The toolchain `gcc` with another compiler, which gets `arguments` after the flags and none of gcc's speed-ups."""
-    command = (f"{{{compiler.name}}}", ONLINE_JUDGE, "{flags}", *arguments)
+    command = (f"{{{compiler.name}}}", ONLINE_JUDGE, SIGNED_CHAR, "{flags}", *arguments)
     return replace(gcc, tools=(compiler,), compile=command, headers=None, warm=None)
 
 
+def with_libatomic(flags: tuple[str, ...], _problem: Problem, errors: str) -> tuple[str, ...]:
+    """The flags with the library for large atomic types, if the linker misses it. Not every system has it."""
+    is_missed = re.search(r"undefined (?:reference to|symbol:) .?__atomic_", errors) and "-latomic" not in flags
+    return (*flags, "-latomic") if is_missed else flags
+
+
+SIGNED_CHAR = "-fsigned-char"  # as on x86 and macOS; on Linux for Arm, a char would never equal EOF
 ONLINE_JUDGE = "-DONLINE_JUDGE"  # as on contest judges; without it, many archived programs read their input from a file
 _SELF_TEST = '#include <stdio.h>\nint main(void) { puts("ready"); return 0; }\n'
 
@@ -222,14 +229,15 @@ GCC = CompiledLanguage(
     lexer=C_FAMILY,
     names="main.c",
     tools=(Tool("gcc", "apt install gcc libc6-dev"),),
-    compile=("{gcc}", ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-lm"),
+    compile=("{gcc}", ONLINE_JUDGE, SIGNED_CHAR, "{flags}", "-o", "program", "{source}", "{libraries}", "-lm"),
     flags=("-w", "-O2"),
     with_flags=with_flags,
+    second_try=with_libatomic,
     compile_env=MALLOC_ENV,
     headers=Headers(
         flags=rf"{KNOWN_FLAGS}|-std=(c|gnu)(99|11|17|18|2x|23)",
-        expand=("{gcc}", "{flags}", "-E", "-dD", "-P", "-x", "c", TWICE),
-        precompile=("{gcc}", "{flags}", "-x", "c-header", PREFIX_HEADER),
+        expand=("{gcc}", SIGNED_CHAR, "{flags}", "-E", "-dD", "-P", "-x", "c", TWICE),
+        precompile=("{gcc}", SIGNED_CHAR, "{flags}", "-x", "c-header", PREFIX_HEADER),
         fast_args=FAST_LINK,
         eager=0,
         min_uses=30,

@@ -5,13 +5,13 @@ from dataclasses import replace
 from functools import partial
 
 from halo_forge.answers.braces import C_FAMILY
-from halo_forge.types import Language
+from halo_forge.types import Language, Problem
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests
 from halo_forge.verifiers.joining.includes import CPP_HEADERS
 from halo_forge.verifiers.languages import c
 from halo_forge.verifiers.languages.c_flags import with_flags
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, with_flag_replaced
 
 _STANDARD = re.compile(r"c\+\+ ?(20|23)\b", re.I)
 # "Do not use C++20", and "C++20 features are not allowed"
@@ -21,11 +21,32 @@ _BANNED_STANDARD = re.compile(
     r"|c\+\+ ?2[03](?: features)? (?:is|are) (?:not (?:allowed|available|supported)|forbidden|unavailable)",
     re.I,
 )
+_OLDER_STANDARD = re.compile(
+    r"(?:c|gnu)\+\+ ?(?:98|03|11|14|17)\b(?!\+|,? \(?(?:or|and) (?!c\+\+|older|earlier))", re.I
+)
+_DEFAULT_STANDARD = "-std=gnu++17"
+_STANDARD_FLAGS = {"20": "-std=gnu++20", "23": "-std=gnu++2b"}  # older compilers know only 2b
+_ERROR_IN_SOURCE = re.compile(r":\d+: error: ")  # and not a missing header, or an error of the linker
 
 
-def _requested_standard(prompt: str, _errors: str) -> str | None:
-    year = max(_STANDARD.findall(_BANNED_STANDARD.sub("", prompt)), default=None)
-    return year and {"20": "-std=gnu++20", "23": "-std=gnu++2b"}[year]  # older compilers know only 2b
+def _newer_standard(problem: Problem) -> str:
+    """The flag of the newest standard that a problem allows."""
+    request = f"{problem.sampling.system_prompt or ''}\n{problem.prompt}"
+    if year := max(_STANDARD.findall(_BANNED_STANDARD.sub("", request)), default=None):
+        return _STANDARD_FLAGS[year]
+
+    banned = _STANDARD.findall(request)
+    if problem.has_fixed_standard or "20" in banned or _OLDER_STANDARD.search(request):
+        return _DEFAULT_STANDARD
+    return _STANDARD_FLAGS["20" if banned else "23"]
+
+
+def _second_try(flags: tuple[str, ...], problem: Problem, errors: str) -> tuple[str, ...]:
+    if problem.has_fixed_standard and "[-Wnarrowing]" in errors and "-w" not in flags:
+        return ("-w", *flags)  # the tests of named sets were validated with it, and it allows narrowing
+    if _ERROR_IN_SOURCE.search(errors):
+        return with_flag_replaced(flags, _DEFAULT_STANDARD, _newer_standard(problem))
+    return c.with_libatomic(flags, problem, errors)
 
 
 GCC = CompiledLanguage(
@@ -33,15 +54,16 @@ GCC = CompiledLanguage(
     lexer=C_FAMILY,
     names="main.cpp",
     tools=(Tool("g++", "apt install g++"),),
-    compile=("{g++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-pthread"),
-    flags=("-w", "-O2", "-std=gnu++17"),
+    compile=("{g++}", c.ONLINE_JUDGE, c.SIGNED_CHAR, "{flags}", "-o", "program", "{source}", "{libraries}", "-pthread"),
+    flags=("-O2", _DEFAULT_STANDARD),  # -w would also silence some errors
+    ignores_default_warnings=True,
     with_flags=with_flags,
-    newer_standard=_requested_standard,
+    second_try=_second_try,
     compile_env=c.MALLOC_ENV,
     headers=Headers(
         flags=rf"{c.KNOWN_FLAGS}|-std=(c|gnu)\+\+\w\w",
-        expand=("{g++}", "{flags}", "-pthread", "-E", "-dD", "-P", "-x", "c++", TWICE),
-        precompile=("{g++}", "{flags}", "-pthread", "-x", "c++-header", PREFIX_HEADER),
+        expand=("{g++}", c.SIGNED_CHAR, "{flags}", "-pthread", "-E", "-dD", "-P", "-x", "c++", TWICE),
+        precompile=("{g++}", c.SIGNED_CHAR, "{flags}", "-pthread", "-x", "c++-header", PREFIX_HEADER),
         fast_args=c.FAST_LINK,
     ),
     warm=c.fast_linking("{g++}", "int main() { try { throw 1; } catch (int) { return 0; } }\n"),

@@ -26,6 +26,7 @@ _SOLUTION, _TESTS = "solution_test.go", "tests_test.go"
 _PACKAGES = (
     "bufio",
     "bytes",
+    "cmp",
     "container/heap",
     "container/list",
     "container/ring",
@@ -41,6 +42,7 @@ _PACKAGES = (
     "io",
     "io/ioutil",
     "log",
+    "maps",
     "math",
     "math/big",
     "math/bits",
@@ -56,6 +58,7 @@ _PACKAGES = (
     "reflect",
     "regexp",
     "runtime",
+    "slices",
     "sort",
     "strconv",
     "strings",
@@ -119,10 +122,11 @@ def join(parts: ProgramParts) -> Program:
 
 def _wrap_tests(tests: str, parts: ProgramParts) -> str:
     """Give each Go test a wrapper with its name, so that the secret marker is printed once all tests have passed."""
-    end, inner = parts.secret_name("haloForgeEnd"), parts.secret_name("haloForge")
+    end, skip, inner = map(parts.secret_name, ("haloForgeEnd", "haloForgeSkip", "haloForge"))
     count = len(_TEST.findall(tests))
-    if count:  # "func TestA(t) {" becomes "func TestA(t) { innerTestA(t); end(t) }; func innerTestA(t) {"
-        wrapper = rf"func \1(\2 *testing.T) {{ {inner}\1(\2); {end}(\2) }}; func {inner}\1(\2 *testing.T) {{"
+    if count:  # "func TestA(t) {" becomes "func TestA(t) { …; innerTestA(t); end(t) }; func innerTestA(t) {"
+        wrapper = rf"func \1(\2 *testing.T) {{ defer {skip}(\2); {inner}\1(\2); {end}(\2) }}; "
+        wrapper += rf"func {inner}\1(\2 *testing.T) {{"
         tests = _TEST.sub(wrapper, tests)
     elif _MAIN.search(tests):  # the tests are a main function, which becomes the one test
         count = 1
@@ -131,7 +135,13 @@ def _wrap_tests(tests: str, parts: ProgramParts) -> str:
     else:
         raise JudgeError("the tests have no func Test…(t *testing.T), and no main function")
     remaining, exit_name = parts.secret_name("haloForgeLeft"), parts.secret_name("haloForgeExit")
-    names = {"end": end, "remaining": remaining, "exit": exit_name}
+    names = {
+        "end": end,
+        "skip": skip,
+        "passed": parts.secret_name("haloForgePassed"),
+        "remaining": remaining,
+        "exit": exit_name,
+    }
     return tests + "\n" + source_file(__package__, "end.go", tests=count, marker=parts.marker, **names)
 
 
@@ -156,7 +166,7 @@ def _import_specs(text: str) -> list[str]:
 
 def _local_package_name(spec: str) -> str:
     fields = spec.split()
-    return fields[0] if len(fields) > 1 else spec.strip('"').rpartition("/")[2]
+    return fields[0] if len(fields) > 1 else re.sub(r"/v\d+$", "", spec.strip('"')).rpartition("/")[2]
 
 
 def _packages_used(text: str) -> set[str]:
@@ -197,6 +207,8 @@ GO = CompiledLanguage(
     compile_env={
         "GOENV": "off",
         "GO111MODULE": "off",
+        # Without modules, go would link the runtime's defaults of Go 1.20, such as HTTP routes without methods.
+        "GOFLAGS": "-ldflags=-X=runtime.godebugDefault=",
         "GOPROXY": "off",
         "GOTOOLCHAIN": "local",
         "GOTELEMETRY": "off",

@@ -16,10 +16,10 @@ from halo_forge._util.scripts import shell_script
 from halo_forge.answers.braces import RUST
 from halo_forge.answers.declarations import declarations, identifiers
 from halo_forge.errors import JudgeError, ToolchainError
-from halo_forge.types import Language
+from halo_forge.types import Language, Problem
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
 from halo_forge.verifiers.joining.shared_types import without_shared_types
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, with_flag_replaced
 
 _MAIN = re.compile(r"(?:\bpub\s+)?\bfn\s+main\s*\(\s*\)[^{;]*\{")
 _EXIT = re.compile(r"(?<![\w:])(?:std::)?process::exit(?=\s*\()")
@@ -139,6 +139,10 @@ def _resolve_rustup(on_path: Path) -> Path:
     return tool
 
 
+def _second_try(flags: tuple[str, ...], _problem: Problem, errors: str) -> tuple[str, ...]:
+    return with_flag_replaced(flags, "--edition=2021", "--edition=2024") if _NEEDS_2024.search(errors) else flags
+
+
 _FAILED_ASSERTION = re.compile(rb"\bassertion .*failed")
 _NEEDS_2024 = re.compile(r"^error.*(?:Rust|edition) 2024", re.M)  # "let chains are only allowed in Rust 2024 or later"
 _NO_TESTS = "fn main() {}"
@@ -157,7 +161,7 @@ RUSTC = CompiledLanguage(
     tools=(_RUSTC, _CC),
     compile=(*_RUSTC_START, *_RUSTC_END),
     flags=("--edition=2021", "-C", "opt-level=2", "-C", "codegen-units=1"),
-    newer_standard=lambda prompt, errors: "--edition=2024" if _NEEDS_2024.search(errors) else None,
+    second_try=_second_try,
     self_test='fn main() { println!("ready"); }\n',
     tests=JoinedTests(partial(join, has_crates=False), _FAILED_ASSERTION, _RUSTC_FOR_TESTS, empty=_NO_TESTS),
 )
@@ -166,7 +170,7 @@ CARGO = replace(
     tools=(Tool("cargo", "apt install cargo", locate=_resolve_rustup), _RUSTC, _CC),
     compile=(*_CARGO_START, "{flags}"),
     flags=("--release",),
-    newer_standard=None,
+    second_try=None,
     tests=JoinedTests(join, _FAILED_ASSERTION, _CARGO_FOR_TESTS, empty=_NO_TESTS),
 )
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.answers.braces import JAVASCRIPT
-from halo_forge.types import Language
+from halo_forge.types import Language, Problem
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts
 from halo_forge.verifiers.languages.javascript import FAILED_ASSERTION, NODE, NODE_RUN, join_script, run_tests
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
@@ -13,11 +13,20 @@ from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 # Tests written for a compiler without node's types declare `require` themselves. The declaration is removed, because
 # node's types already have one.
 _REQUIRE = re.compile(r"^[ \t]*declare\s+(?:var|const|let|function)\s+require\b[^\n]*$", re.M)
+_TYPE_ERROR = re.compile(r"\berror TS2\d{3}:")
+_BEYOND_TYPES = re.compile(r"\berror TS230[47]:")  # a missing name or module
+_STRICT = ("--strictNullChecks", "--noImplicitAny")  # the parts of --strict that also infer more precise types
 
 
 def _join_with_tests(parts: ProgramParts) -> Program:
     parts = replace(parts, tests=_REQUIRE.sub("", parts.tests), answer=_REQUIRE.sub("", parts.answer))
     return join_script(parts, "main.ts", declaration="declare const {name}: any; ")
+
+
+def _second_try(flags: tuple[str, ...], problem: Problem, errors: str) -> tuple[str, ...]:
+    """Only with strict null checks does ``if (result.ok)`` narrow a union in both branches."""
+    may_help = _TYPE_ERROR.search(errors) and not _BEYOND_TYPES.search(errors) and not problem.has_fixed_standard
+    return (*flags, *_STRICT) if may_help and _STRICT[0] not in flags else flags
 
 
 TSC = CompiledLanguage(
@@ -43,6 +52,8 @@ TSC = CompiledLanguage(
         "{source}",
     ),
     flags=("--target", "es2022", "--module", "commonjs", "--strict", "false", "--esModuleInterop", "--skipLibCheck"),
+    second_try=_second_try,
+    keeps_first_errors=True,
     product="made/main.js",
     run=("{node}", *NODE_RUN, "made/main.js"),
     self_test='import * as fs from "fs";\nconst word: string = "ready\\n";\nfs.writeSync(1, word);\n',

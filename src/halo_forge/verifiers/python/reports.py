@@ -9,7 +9,7 @@ from typing import NamedTuple
 from halo_forge.errors import JudgeError, UnusableTests
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Execution, JSONObject, KilledBy, Outcome, Verdict
-from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure
+from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure, with_process_limit
 
 _FAILURE_OUTCOMES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # trusted without the nonce
 
@@ -89,4 +89,5 @@ def _suite_outcome(report: JSONObject, execution: Execution, limits: ResourceLim
         return failure(execution, limits) or (Outcome.RUNTIME_ERROR, "the solution ended the tests")
     if outcome is Outcome.ACCEPTED:
         return outcome, ""
-    return outcome, f"{report['detail']}\n{execution.stderr.decode(errors='replace')}"
+    detail = f"{report['detail']}\n{execution.stderr.decode(errors='replace')}"
+    return outcome, with_process_limit(detail, execution, limits)

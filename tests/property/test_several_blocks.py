@@ -1,0 +1,205 @@
+"""A program keeps its verdict however it is spread over blocks, and whatever example or tiny program follows it."""
+
+from __future__ import annotations
+
+from itertools import permutations
+from typing import NamedTuple
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from halo_forge.answers.extract import extract_program
+from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
+from halo_forge.verifiers.verdict import judge
+from support.judging import Judges
+
+
+class Program(NamedTuple):
+    """`files` print 42, if ``SUM`` in the first is a sum. `examples` use that file, and `tiny` programs do not."""
+
+    files: tuple[str, ...]
+    examples: tuple[str, ...]
+    tiny: str
+
+
+BODY = "{\n    int result = SUM;\n    if (result > 1000) { result = 1000; }\n    return result;\n}\n"
+SCRIPT_BODY = BODY.replace("int ", "let ")
+SCRIPT = Program(
+    (
+        f'import * as os from "os";\nexport function twice(n) {SCRIPT_BODY}',
+        'import * as os from "os";\nimport { twice } from "./twice";\nconsole.log(twice(21));\n',
+    ),
+    ("const result = twice(2);\nconsole.log(result);\n", "for (const n of [1, 2]) {\n  twice(n);\n}\n"),
+    'console.log("hi");\n',
+)
+C = Program(
+    (
+        f"int twice(int n) {BODY}",
+        '#include <stdio.h>\n#include "twice.h"\nint main(void) {\n    printf("%d", twice(START));\n}\n',
+        "#ifndef TWICE_H\n#define TWICE_H\n#define START 21\nint twice(int n);\n#endif\n",
+    ),
+    ("int result = twice(2);\n", "if (twice(2)) {\n    show();\n}\n", "int main() {\n    show(twice(2));\n}\n"),
+    '#include <stdio.h>\nint main(void) { puts("hi"); return 0; }\n',
+)
+PROGRAMS = {
+    Language.C: C,
+    Language.CPP: C,
+    Language.JAVASCRIPT: SCRIPT,
+    Language.TYPESCRIPT: SCRIPT,
+    Language.PYTHON: Program(
+        (
+            "# twice.py\ndef twice(n):\n    result = SUM\n    return min(result, 1000)\n",
+            "from twice import twice\nprint(twice(21))\n",
+        ),
+        ("result = twice(2)\nprint(result)\n", ">>> twice(2)\n4\n", "def test_it():\n    assert twice(2) == 4\n"),
+        'print("hi")\n',
+    ),
+    Language.JAVA: Program(
+        (
+            f"package sums;\nimport java.util.List;\npublic class Sums {{\npublic static int twice(int n) {BODY}}}\n",
+            "import sums.Sums;\npublic class App {\n  public static void main(String[] args) {\n"
+            "    System.out.println(Sums.twice(21));\n  }\n}\n",
+        ),
+        (
+            "int[] found = {Sums.twice(2)};\n",
+            "public static void main(String[] args) {\n  show(Sums.twice(2));\n}\n",
+            "import org.junit.Test;\nclass SumsTest {\n  @Test\n  void works() {\n    Sums.twice(2);\n  }\n}\n",
+        ),
+        'public class Sums { public static void main(String[] args) { System.out.println("hi"); } }\n',
+    ),
+    Language.CSHARP: Program(
+        (
+            f"using System;\nnamespace App {{\nclass Sums {{\npublic static int Twice(int n) {BODY}}}\n}}\n",
+            "using System;\nnamespace App {\nclass Program {\n  static void Main() {\n"
+            "    Console.WriteLine(Sums.Twice(21));\n  }\n}\n}\n",
+        ),
+        ('var found = Sums.Twice(2);\nConsole.WriteLine($"{found}");\n',),
+        "class Program { static void Main() { } }\n",
+    ),
+    Language.GO: Program(
+        (
+            'package sums\n\nimport "fmt"\n\nfunc Twice(n int) string {\n'
+            "\tresult := SUM\n\treturn fmt.Sprint(result)\n}\n",
+            'package main\n\nimport (\n\t"fmt"\n\t"app/sums"\n)\n\nfunc main() {\n\tfmt.Println(sums.Twice(21))\n}\n',
+        ),
+        ("result := Twice(2)\n", 'if Twice(2) != "" {\n\tshow()\n}\n', "func main() {\n\tshow(Twice(2))\n}\n"),
+        'package main\n\nfunc main() { println("hi") }\n',
+    ),
+    Language.RUST: Program(
+        (
+            "use std::cmp::{max, min};\npub fn twice(n: i32) -> i32 {\n    max(0, min(SUM, 1000))\n}\n",
+            'mod sums;\nuse std::cmp::max;\nuse sums::twice;\nfn main() {\n    println!("{}", max(0, twice(21)));\n}\n',
+        ),
+        ('let result = twice(2);\nprintln!("{}", result);\n', "fn main() {\n    show(twice(2));\n}\n"),
+        'fn main() { println!("hi"); }\n',
+    ),
+    Language.PHP: Program(
+        (
+            "<?php\n// twice.php\nfunction twice($n) {\n    define('n', $n);\n    return SUM;\n}\n?>\n",
+            "<?php\nrequire 'twice.php';\necho twice(21);\n",
+        ),
+        ("$result = twice(2);\n",),
+        "<?php echo 1;\n",
+    ),
+    Language.BASH: Program(
+        ("twice() {\n    local n=$1\n    echo $((SUM))\n}\n", "twice 21\n"), ("result=$(twice 2)\n",), "echo hi\n"
+    ),
+}
+RIGHT, BROKEN = "n + n", "n + (n"
+
+
+def sample_of(language: Language, *blocks: str, total: str = RIGHT) -> Sample:
+    fenced = (f"```{language}\n{block.replace('SUM', total)}```" for block in blocks)
+    return Sample("p", 0, "\n\nNext:\n\n".join(fenced))
+
+
+def request(language: Language, what: str = "function") -> Problem:
+    return Problem("p", f"Write a {what} that doubles a number.", language)
+
+
+@pytest.mark.parametrize("language", PROGRAMS)
+@settings(max_examples=40, deadline=None)
+@given(data=st.data(), total=st.sampled_from([RIGHT, BROKEN, "n + n }", "{ n + n"]))
+def test_examples_and_tiny_programs_do_not_change_what_is_judged(
+    language: Language, data: st.DataObject, total: str
+) -> None:
+    files, examples, tiny = PROGRAMS[language]
+    appended = data.draw(st.lists(st.sampled_from([*examples, tiny]), min_size=1, max_size=3))
+
+    judged = extract_program(request(language), sample_of(language, files[0], *appended, total=total))
+    assert judged == files[0].replace("SUM", total)
+
+
+@pytest.mark.parametrize("language", PROGRAMS)
+def test_examples_and_a_tiny_program_change_no_verdict(judges: Judges, language: Language) -> None:
+    files, examples, tiny = PROGRAMS[language]
+    samples = [sample_of(language, files[0], *examples, tiny, total=total) for total in (RIGHT, BROKEN)]
+
+    verdicts = [judge(judges.verifier(language, Limits()), request(language), sample) for sample in samples]
+    assert [verdict.outcome for verdict in verdicts] == [Outcome.ACCEPTED, Outcome.COMPILE_ERROR], verdicts
+
+
+@pytest.mark.parametrize("language", PROGRAMS)
+def test_the_files_of_a_program_may_come_in_any_order(judges: Judges, language: Language) -> None:
+    verifier, untested = judges.verifier(language, Limits()), request(language, "program")
+    tested = Problem("p", "Print 42.", language, cases=(Case("", "42"),))
+
+    for files in permutations(PROGRAMS[language].files):
+        for problem in (tested, untested):
+            verdict = judge(verifier, problem, sample_of(language, *files))
+            assert verdict.passed, (extract_program(problem, sample_of(language, *files)), verdict.detail)
+        assert BROKEN in str(extract_program(untested, sample_of(language, *files, total=BROKEN)))
+
+
+@pytest.mark.parametrize("language", PROGRAMS)
+def test_a_later_block_corrects_one_part_of_a_program(language: Language) -> None:
+    first, *others = PROGRAMS[language].files
+    sample = sample_of(language, first.replace("SUM", "n - n"), *others, first)
+
+    for problem in (request(language, "program"), Problem("p", "", language, cases=(Case("", "42"),))):
+        program = str(extract_program(problem, sample))
+        assert (program.count(RIGHT), "n - n" in program) == (1, False), program
+
+
+@pytest.mark.parametrize(
+    ("language", "template"),
+    [
+        (Language.PYTHON, "class NAME:\n    def __init__(self):\n        self.part = PART\n"),
+        (Language.JAVASCRIPT, "class NAME {\n  constructor() {\n    const part = new PART();\n  }\n}\n"),
+        (Language.JAVA, "class NAME {\n  public String toString() {\n    return new PART().toString();\n  }\n}\n"),
+    ],
+)
+def test_classes_with_the_same_method_are_not_versions_of_each_other(language: Language, template: str) -> None:
+    classes = [
+        template.replace("NAME", name).replace("PART", part) for name, part in (("Box", "Object"), ("Van", "Box"))
+    ]
+    for blocks in permutations(classes):
+        program = str(extract_program(Problem("p", "", language, tests="Van()"), sample_of(language, *blocks)))
+        assert all(block in program for block in blocks)
+
+
+@pytest.mark.parametrize("language", [Language.PYTHON, Language.RUST, Language.JAVA])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "The twice() method doubles its argument. If it is 0, nothing changes.",
+        "Call twice(21) to get 42.",
+        "src/lib.rs:",
+        '숫자(예: "21" 등)를 두 배로 만듭니다.',
+        "twice(21) 返回 42。",
+        "Функция twice(n) удваивает число",
+        "ฟังก์ชัน(twice)คูณสอง",
+    ],
+)
+def test_prose_beside_unfenced_code_is_left_out(language: Language, line: str) -> None:
+    code = PROGRAMS[language].files[0]
+    assert extract_program(request(language), Sample("p", 0, f"{line}\n\n{code}\n{line}\n")) == code
+
+
+@pytest.mark.parametrize(
+    "line", ["结果 = twice(2)", "打印(twice(2))", "MAX = 3  # the most that fit.", "if готово:\n    pass"]
+)
+def test_unfenced_code_that_resembles_prose_is_kept(line: str) -> None:
+    code = f"def twice(n):\n    return 2 * n\n{line}\n"
+    assert extract_program(request(Language.PYTHON), Sample("p", 0, code)) == code
