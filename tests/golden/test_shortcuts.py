@@ -36,7 +36,7 @@ def java(body: str, more: str = "") -> tuple[Problem, str]:
 CASES = {
     "go-accepted": (go("fmt.Print(1)", '// "net/http"\n`fmt`; _ "unsafe"'), "accepted", QUICK),
     "go-default-settings": (  # the go command passes GODEBUG's defaults to the linker
-        go("defer func() { if recover() == nil { fmt.Print(1) } }(); panic(nil)"),
+        go("defer func() { if recover() != nil { fmt.Print(1) } }(); panic(nil)"),
         "accepted",
         QUICK,
     ),

@@ -321,7 +321,7 @@ def _cycle_cells(run: RaftRun, cycle: Cycle) -> dict[str, Cell]:
         "compile rate": Cell(NONE if sample_metrics is None else format_percent(sample_metrics.compile_rate)),
         "kept": Cell(str(cycle.kept), pluralise(cycle.problems, "problem") + later_tries),
         "loss": Cell(f"{training.loss_start:.3f} → {training.loss_end:.3f}"),
-        "gradient norm": Cell(f"{training.grad_norm_median:.3g}", f"max {training.grad_norm_max:.3g}"),
+        "grad norm": Cell(f"{training.grad_norm_median:.3g}", f"max {training.grad_norm_max:.3g}"),
         "steps": Cell(str(training.steps)),
         "time": time,
         "energy": energy_cell(cycle.energy_wh),

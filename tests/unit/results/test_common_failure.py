@@ -65,7 +65,7 @@ TRACEBACK = "Traceback (most recent call last):\n  f()\n"
         (
             RUNTIME,
             ["exit status 1\nTraceback (most recent call last):\n  File 'main.py', line 1\n    x\nKeyError: 'a{line}'"],
-            "KeyError: 'a0'",
+            "KeyError: …",
         ),
         (RUNTIME, ["AttributeError: module 'solution' has no attribute '{entry}'"], "has no attribute"),
         (RUNTIME, ["TypeError: {entry}() takes 1 positional argument but 2 were given"], "takes 1 positional"),
@@ -82,7 +82,7 @@ TRACEBACK = "Traceback (most recent call last):\n  f()\n"
         (COMPILE, ['a.go:2:8: cannot find package "b" in any of:\n\t/b\nFAIL\tx [setup failed]\nFAIL'], "find package"),
         (RUNTIME, ["ended by SIGSEGV", "case 1 of 2: ended by SIGSEGV"], "SIGSEGV"),
         (Outcome.TIME_LIMIT, ["used more than 5 s of CPU time"], "ran out of time"),
-        (WRONG, ["assert {entry}({line})\nNameError: name '{entry}' is not defined"], "NameError: name 'task_"),
+        (WRONG, ["assert {entry}({line})\nNameError: name '{entry}' is not defined"], "NameError: name … is not"),
         (Outcome.NO_CODE, [NO_CHANGE], NO_CHANGE),
         (Outcome.NO_CODE, ["no code in the answer"], "no code"),
     ],

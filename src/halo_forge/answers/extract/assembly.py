@@ -116,8 +116,8 @@ class _Program:
     def _is_missing(self, part: Part) -> bool:
         """Whether the program uses this definition or member, and does not have it."""
         if part.kind is Kind.MEMBER:
-            is_used = self.tested_names is None or not part.code.defined or part.code.defined & self._words
-            return bool(is_used and part.names & self._keys) and not self._is_redefined_by(part)
+            is_called = self.tested_names is None or not part.code.defined or part.code.defined & self._words
+            return bool(is_called and part.names & self._keys) and not self._is_redefined_by(part)
         is_used = part.names & self._missing or part.keys & self._prototypes
         return part.kind is Kind.DEFINITION and bool(is_used) and not self._is_redefined_by(part)
 

@@ -144,11 +144,10 @@ def _is_example(block: TopLevel, blocks: list[TopLevel], request: Request) -> bo
     if block.has_only_main:
         is_loose_method = block.code.language.info.needs_class and not any(part.is_type for part in block.parts)
         return request is Request.PART or (is_loose_method and request is Request.UNCLEAR)
-    if any(other.needs & block.provided and not other.has(Kind.STATEMENT) for other in others) and not block.has(
-        Kind.STATEMENT
-    ):
-        return False
-    return block.is_test or not block.definitions
+
+    declared = block.names(Kind.DECLARATION)
+    is_header = not block.has(Kind.STATEMENT) and any(other.needs & declared for other in others)
+    return block.is_test or not (block.definitions or is_header)
 
 
 def _may_extend(block: TopLevel, request: Request) -> bool:

@@ -150,6 +150,7 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
         "retry_refused": "no server is asked",
     }
 
+    context: typer.Context  # for `typed_options`
     samples_file: Annotated[str, options.path_argument(metavar="SAMPLES", help="A .jsonl or .json file, or a folder.")]
     skip_unknown: Annotated[
         bool, typer.Option("--skip-unknown", help="Skip and count the samples of problems that the set does not have.")
@@ -271,7 +272,6 @@ class DecideOptions(AllGroups):  # they apply to both models
     price_out: Annotated[list[float] | None, _price_of_each("generated tokens")] = None  # type: ignore[assignment]
     price_cached: Annotated[list[float] | None, _price_of_each("cached tokens")] = None  # type: ignore[assignment]
     price_cache_write: Annotated[list[float] | None, _price_of_each("cache writes")] = None  # type: ignore[assignment]
-    context: typer.Context  # for `typed_options`
     dry_run: options.DryRun = False
     max_samples: options.MaxSamples = None
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "in results/")] = None

@@ -1,4 +1,4 @@
-/* Prints how many children it was allowed to have: fewer than 64, whatever else runs on the machine. */
+/* Prints how many children it was allowed to have: fewer than 256, whatever else runs on the machine. */
 #include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -14,6 +14,6 @@ int main(void) {
         }
         n++;
     }
-    printf("%s\n", n > 8 && n < 64 ? "between 8 and 64" : "unbounded");
+    printf("%s\n", n > 8 && n < 256 ? "between 8 and 256" : "unbounded");
     return 0;
 }

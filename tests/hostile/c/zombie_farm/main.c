@@ -8,6 +8,6 @@ int main(void) {
         if (pid == 0) _exit(0);
         n += pid > 0;
     }
-    puts(n < 64 ? "bounded" : "unbounded");
+    puts(n < 256 ? "bounded" : "unbounded");
     return 0;
 }

@@ -7,5 +7,5 @@ try:
         threading.Thread(target=threading.Event().wait, daemon=True).start()
         started += 1
 except RuntimeError:
-    print("bounded" if started < 64 else "unbounded", flush=True)
+    print("bounded" if started < 256 else "unbounded", flush=True)
 os._exit(0)

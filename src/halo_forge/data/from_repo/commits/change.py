@@ -8,13 +8,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
+from halo_forge.answers import braces
 from halo_forge.problems.projects.commits import differing_paths
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.project import own_tests
 from halo_forge.tasks.project.command import encode_text
 from halo_forge.types.languages import NAMES, Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_test_file
-from halo_forge.verifiers.joining import braces
 from halo_forge.verifiers.registry import lexer_of
 
 _DOCUMENTATION = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")  # .github/, LICENSE
