@@ -38,10 +38,10 @@ def test_no_line_is_wider_than_the_window_and_none_is_cut(width: int) -> None:
 def test_at_80_columns_the_cycles_are_one_table_and_verbose_shows_the_rest(monkeypatch: pytest.MonkeyPatch) -> None:
     text = shown(summary(), 80)
     assert len(re.findall(r"(?m)^cycle ", text)) == 1
-    assert "dev pass@1" in text
+    assert re.search(r"(?m)^cycle +pass rate +kept +loss +grad norm +dev pass@1", text)
     assert "--verbose shows" in text
     monkeypatch.setenv("HALO_FORGE_VERBOSE", "1")
-    assert "gradient norm" in shown(summary(), 80)
+    assert "energy" in shown(summary(), 80)
 
 
 def test_other_sets_repeat_no_warning_unless_their_numbers_are_wrong(monkeypatch: pytest.MonkeyPatch) -> None:
