@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 
-from support.running import CommandLine
+from e2e.conftest import CommandLine
 
 FORKS_WITH_A_MODEL = """
 import os, signal

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from halo_forge.answers import braces
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_code
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
@@ -26,7 +27,7 @@ from halo_forge.training.examples import ignores_special_tokens, split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 from halo_forge.verifiers.inside.source import UNPARSABLE, compile_completion
-from halo_forge.verifiers.joining import ProgramParts, braces
+from halo_forge.verifiers.joining import ProgramParts
 from halo_forge.verifiers.joining.modules import link_modules
 from halo_forge.verifiers.languages import bash, javascript
 from halo_forge.verifiers.registry import lexer_of
