@@ -3,12 +3,14 @@
 import gc
 import os
 import re
+import socket
 from collections.abc import Generator, Iterator
 
 import hypothesis
 import pytest
 
 from halo_forge.models.base import gc_paused, limit_openmp_spinning
+from halo_forge.models.remote.services import LOCAL_SERVICES, SERVICES
 from support.fixtures_judging import judges, sandbox
 from support.fixtures_models import (
     llama_server,
@@ -57,6 +59,19 @@ def pytest_collection() -> Generator[None, object, object]:
         collected = yield
         gc.freeze()
     return collected
+
+
+@pytest.fixture(autouse=True, scope="session")
+def no_services_of_the_developer() -> Iterator[None]:
+    """No test gets a real key, and the local services are at a port that refuses connections."""
+    with socket.socket() as closed, pytest.MonkeyPatch.context() as patch:
+        closed.bind(("127.0.0.1", 0))
+        for service in SERVICES.values():
+            for name in (service.root_variable, *service.key_variables):
+                patch.delenv(name, raising=False)
+        for service in LOCAL_SERVICES:
+            patch.setenv(service.root_variable, f"127.0.0.1:{closed.getsockname()[1]}")
+        yield
 
 
 @pytest.fixture(autouse=True)

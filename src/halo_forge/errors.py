@@ -171,6 +171,7 @@ def stop_if_cancelled(cancel: threading.Event | None) -> None:
 
 _OPTION = re.compile(r"`halo-forge [^`]*`|(?<![\w/-])--([a-z-]+)")  # a whole command keeps its options
 _SAME_COMMAND = "run the same command"
+MISSING_PROMPTS = "--prompts is missing; try --prompts humaneval, or choose a set from `halo-forge data list`"
 HOW_TO_RESUME = "run the same command, without --fresh, to resume"
 
 

@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from halo_forge.models.remote.services import SERVICES
+
 SETTINGS = {
     "HALO_FORGE_SANDBOX": "`strict` or `confined`: the default of `--sandbox`. The variable also applies to `Judge`, "
     "the reward functions and `serve`.",
@@ -43,11 +45,18 @@ SETTINGS = {
     "HALO_FORGE_CONDA_CHANNEL": "The URL of a mirror of conda-forge, for SWE-bench's environments.",
     "HALO_FORGE_SWE_CACHE_GB": "The most gigabytes that SWE-bench's clones, environments and instances take in the "
     "cache; by default 30.",
-    "OPENAI_API_KEY": "The API key for a [model server](servers.md).",
-    "OPENAI_BASE_URL": "The address of the model server for `--engine openai --model NAME`.",
     "MLFLOW_EXPERIMENT_NAME": "The experiment for `--track mlflow`; by default `halo-forge`.",
     "WANDB_PROJECT": "The project for `--track wandb`; by default `halo-forge`.",
     "TRACKIO_PROJECT": "The project for `--track trackio`; by default `halo-forge`.",
+}
+OF_SERVICES = {
+    name: f"The {'address' if name == service.root_variable else 'API key'} "
+    f"for [`{service.name}:NAME`](servers.md#short-names)."
+    for service in SERVICES.values()
+    for name in (*service.key_variables, service.root_variable)
+} | {
+    "OPENAI_API_KEY": "The API key for `openai:NAME`, and for [a server's URL](servers.md#keys).",
+    "OPENAI_BASE_URL": "The address for `openai:NAME`, and for `--engine openai --model NAME`.",
 }
 OF_THE_SYSTEM = {
     "OLLAMA_CONTEXT_LENGTH": "If it is set, a local [Ollama](servers.md#ollama) keeps its own context.",
@@ -124,6 +133,7 @@ INTERNAL = frozenset({"HALO_FORGE_HOST", "HALO_FORGE_JOB", "SWE_DOWNLOADS", "REP
 
 _SECTIONS = {
     "Settings of halo-forge": SETTINGS,
+    "Model services": OF_SERVICES,
     "Variables of libraries that halo-forge uses": OF_LIBRARIES,
     "The network": OF_THE_NETWORK,
     "Variables of the system and of launchers": OF_THE_SYSTEM,

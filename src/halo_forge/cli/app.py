@@ -16,7 +16,7 @@ from typer.core import TyperGroup
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS, discard_output
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 from halo_forge.cli.typer_adapter import Command, LazyCommands
-from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
+from halo_forge.errors import MISSING_PROMPTS, Cancelled, HaloForgeError, TooFewProblems, UserError
 from halo_forge.host import with_line_continuations
 from halo_forge.version import __version__
 
@@ -162,8 +162,8 @@ def run() -> int:
         if message.startswith("Usage: "):  # no arguments were given: the message is the whole help text
             typer.echo(message, err=True)
             return USER_ERROR_STATUS
-        if message.startswith("No such option") and error.ctx.info_name == "suite":  # its runs advise their options
-            message += "; the options of benchmark run belong in the suite's file"
+        if message.startswith("Missing option '--prompts'"):
+            return _fail(MISSING_PROMPTS, USER_ERROR_STATUS)
         return _fail(f"{message} (see --help)", USER_ERROR_STATUS)
     except BrokenPipeError:  # the reader of our output, such as `head`, closed the pipe
         discard_output()

@@ -172,8 +172,8 @@ class ModelOptions(Options):
         model_option(
             "--model",
             "-m",
-            help="smollm2-135m (built in), a .gguf file, OWNER/NAME:Q4_K_M, a directory, a hub id, a server's URL or "
-            "URL#NAME, or scripted:FILE.",
+            help="smollm2-135m (built in), a .gguf file, OWNER/NAME:Q4_K_M, a directory, a hub id, SERVICE:NAME such "
+            "as ollama:qwen3-coder, a server's URL or URL#NAME, or scripted:FILE.",
         ),
     ] = None
     model_name: Annotated[

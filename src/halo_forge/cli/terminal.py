@@ -103,6 +103,15 @@ def changed_command(changes: Mapping[str, str]) -> str:
     return f"{program()} {shell_join(arguments)}"
 
 
+def as_suite_command() -> str:
+    """The current ``benchmark run`` as ``benchmark suite``, without the options that only a single run has."""
+    arguments = [argument for argument in _without_secrets(sys.argv) if argument not in _NOT_REPEATED]
+    arguments[arguments.index("run")] = "suite"
+    for option in ("--output", "--model-name", "--config"):
+        arguments = _without_option(arguments, option)
+    return f"{program()} {shell_join(arguments)}"
+
+
 def _without_secrets(command: list[str]) -> Iterator[str]:
     """The arguments of a command, without the values that were typed for headers."""
     for previous, argument in pairwise(command):

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections import UserDict
+import sys
+from collections import Counter, UserDict
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
 from pkgutil import resolve_name
@@ -60,6 +61,14 @@ def typed_options(settings: Mapping[str, Any], context: typer.Context) -> dict[s
     """Those of `settings` that were typed on the command line, and therefore override ``--config``."""
     sources = {name: context.get_parameter_source(name) for name in settings}
     return {name: settings[name] for name, source in sources.items() if source and source.name == "COMMANDLINE"}
+
+
+def repeated_options(context: typer.Context) -> set[str | None]:
+    """The names of the options that were typed more than once."""
+    parser = context.command.make_parser(context)
+    parser.ignore_unknown_options = True  # those of `other_names`, which are meant to override
+    _, _, typed = parser.parse_args(sys.argv[1:])
+    return {name for name, count in Counter(parameter.name for parameter in typed).items() if count > 1}
 
 
 class Command(NamedTuple):

@@ -238,6 +238,7 @@ class Capabilities:
         prices: the listed prices of the model.
         fills_context: whether it is a user's own server, which lets an answer fill exactly the `context`.
         replicas: how many copies of a local model share the `lanes`.
+        grows_context: whether the `context` may still grow; see `GrowsContext`.
     """
 
     lanes: int = 4
@@ -251,6 +252,7 @@ class Capabilities:
     prices: Prices | None = None
     fills_context: bool = False
     replicas: int = 1
+    grows_context: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -289,6 +291,14 @@ class ServesWeights(Protocol):
 
     def fingerprint(self) -> JSONObject:
         """Facts that identify the weights; see `halo_forge.models.remote.fingerprint`."""
+
+
+@runtime_checkable
+class GrowsContext(Protocol):
+    """An engine that may start with a short context to save memory, and makes it longer when an answer needs that."""
+
+    def use_whole_context(self) -> None:
+        """Take the longest context with the next request, so that `Capabilities.context` is final after that."""
 
 
 @runtime_checkable

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import math
-import os
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -20,8 +19,6 @@ from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import read_header
 from halo_forge.models.hub import fetch
 from halo_forge.models.registry import ModelSource
-from halo_forge.models.remote.address import api_key
-from halo_forge.models.remote.credentials import Credentials
 
 _NEUTRAL_VALUES = {"temperature": 1.0, "top_p": 1.0, **OFF_VALUES}
 _MINIMUMS = {"presence_penalty": -math.inf, "top_p": 1e-9, "repetition_penalty": 1e-9}
@@ -61,7 +58,7 @@ def _read_model_settings(source: ModelSource) -> Mapping[str, Any] | None:
     if source.address is not None:
         from halo_forge.models.remote.engine import default_sampling
 
-        return default_sampling(source.address, Credentials.of(api_key(os.environ), source.headers, os.environ))
+        return default_sampling(source.address, source.recipients[0].credentials)
     path = source.path if source.hub_id is None else fetch(source.hub_id)
     if path is not None and path.is_dir():
         return _checkpoint_values(resolve(path))

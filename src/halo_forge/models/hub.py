@@ -13,6 +13,7 @@ import huggingface_hub as hf  # this is fast, because it imports its submodules 
 from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
 from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
+from halo_forge.models.remote.spelling import spelling_advice
 
 _DESCRIPTION_PATTERNS = ["*.json", "*.jinja", "*.txt", "*.model"]
 _FILE_PATTERNS = [*_DESCRIPTION_PATTERNS, "*.safetensors"]
@@ -115,7 +116,8 @@ def _translate_errors(hub_id: str) -> Iterator[None]:
         is_absent = isinstance(cause, RepositoryNotFoundError | LocalEntryNotFoundError)
         if not is_absent or isinstance(cause, GatedRepoError):
             raise
-        raise ModelError(f"there is no model directory '{hub_id}', and {error}") from cause
+        parts = (f"there is no model directory '{hub_id}', and {error}", spelling_advice(hub_id))
+        raise ModelError("; ".join(filter(None, parts))) from cause
 
 
 def fetch_description(hub_id: str, folder: Path) -> Path | None:

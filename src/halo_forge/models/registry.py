@@ -43,8 +43,11 @@ from halo_forge.models.gpu import machine_gpu
 from halo_forge.models.gpu_advice import install_extra, unused_gpu_warning
 from halo_forge.models.hub_gguf import HubGGUF
 from halo_forge.models.packages import not_installed
-from halo_forge.models.remote.address import EXAMPLE, Address, api_key, parse_addresses
+from halo_forge.models.remote.address import EXAMPLE, Address, as_url, parse_addresses
 from halo_forge.models.remote.credentials import Credentials
+from halo_forge.models.remote.keys import Recipient, check_keys
+from halo_forge.models.remote.services import named_service
+from halo_forge.models.remote.spelling import service_in, spelling_advice
 
 if TYPE_CHECKING:
     from halo_forge.models.llamacpp.build import Gpu
@@ -101,6 +104,16 @@ class ModelSource:
     def further_addresses(self) -> tuple[Address, ...]:
         """The released name of `other_addresses`."""
         return self.other_addresses
+
+    @property
+    def recipients(self) -> list[Recipient]:
+        """The servers that get its requests."""
+        return [Recipient(address, self.headers) for address in (self.address, *self.other_addresses) if address]
+
+    @property
+    def key_variables(self) -> tuple[str, ...]:
+        """The variables whose keys its servers get."""
+        return tuple(dict.fromkeys(filter(None, (recipient.key_variable for recipient in self.recipients))))
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,13 +192,14 @@ def _open_remote(request: EngineRequest) -> Engine:
 
     first, others = request.source.address, request.source.other_addresses
     assert first is not None
+    check_keys(request.source.recipients)
     spending = Spending()
 
     def open_one(address: Address) -> OpenAIEngine:
         return OpenAIEngine(
             address,
             request.settings,
-            key=api_key(os.environ),
+            key=address.key(os.environ),
             headers=request.source.headers,
             concurrency=request.concurrency,
             longest_answer=request.longest_answer,
@@ -222,11 +236,17 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
         raise ModelError(
             f"unknown engine '{engine}'{did_you_mean(engine, engine_names())}; there are {', '.join(engine_names())}"
         )
-    if engine == SERVER or is_url(model) or model.startswith("@"):
-        address, *others = parse_addresses(model, os.environ)
-        api_key(os.environ)  # reports an invalid key before anything slow begins
+    if engine == SERVER or is_url(model) or model.startswith("@") or named_service(model):
+        address, *others = parse_addresses(model, os.environ, engine)
+        address.key(os.environ)  # reports an invalid key before anything slow begins
+        if address.service is not None and "*" in model:
+            raise ModelError(f"'{model}': only benchmark suite takes *, for Ollama and LM Studio; name one model")
         source = ModelSource(
-            address.model or model, SERVER, address=address, other_addresses=tuple(others), why="a server"
+            address.model or as_url(model, engine, os.environ),
+            SERVER,
+            address=address,
+            other_addresses=tuple(others),
+            why="a server",
         )
     else:
         source = _local_or_hub_model(model)
@@ -291,7 +311,9 @@ def _require_engine(source: ModelSource) -> None:
         model = f"model {source.name}"
         if source.hub_id is not None:
             hub.reject_gguf_only_repo(source.hub_id)  # a GGUF model would not need these packages
-            model = f"there is no model directory '{source.hub_id}'; a hub's model of that name"
+            missing_directory = f"there is no model directory '{source.hub_id}'"
+            parts = (missing_directory, spelling_advice(source.hub_id), "a hub's model of that name")
+            model = "; ".join(filter(None, parts))
         raise ModelError(
             f"{model} needs engine {engine}, and {' and '.join(missing)} cannot be imported; "
             f"to install it: {install_extra(engine, machine_gpu())}"
@@ -456,7 +478,11 @@ def _local_or_hub_model(model: str) -> ModelSource:
 
 
 def _hub_model(model: str) -> ModelSource | None:
-    """The hub's model of that name; ``None`` if the name looks more like a mistyped path."""
+    """The hub's model of that name; ``None`` if the name looks more like a mistyped path, or ``ollama/NAME``."""
+    service, _ = service_in(model)
+    if service is not None and service.is_local:
+        return None
+
     name = _HUB_PREFIX.sub("", model)
     if (gguf := HubGGUF.parse(name)) is not None:
         return ModelSource(gguf.short_name, "llamacpp", hub_gguf=gguf, why="a GGUF file of the hub")
@@ -474,9 +500,11 @@ def _hub_model(model: str) -> ModelSource | None:
 
 
 def _unknown_model_message(model: str, path: Path) -> str:
+    example = model if re.fullmatch(r"[\w.-]{1,40}", model) and not path.exists() and path.suffix != ".gguf" else "NAME"
     valid_forms = (
         f"{', '.join(MODELS)} (built in), a .gguf file, a model's directory, a hub id (OWNER/NAME, or "
-        f"OWNER/NAME:Q4_K_M for a GGUF file), a server such as {EXAMPLE}, or scripted:FILE"
+        f"OWNER/NAME:Q4_K_M for a GGUF file), SERVICE:NAME such as ollama:{example}, a server such as {EXAMPLE}, "
+        "or scripted:FILE"
     )
     if os.path.isdir(model) and any(step_of(child) is not None for child in models_in(path)):
         return f"model '{model}' is a folder of checkpoints; name one, or measure all with benchmark checkpoints"
@@ -488,6 +516,8 @@ def _unknown_model_message(model: str, path: Path) -> str:
         return f"model '{model}' is not a .gguf file; give {valid_forms}"
     if re.match(r"[\w.-]+:\d+(/|#|$)", model):  # localhost:8000/v1
         return f"model '{model[:_MAX_SHOWN]}' looks like a server's address; put http:// before it"
+    if path.suffix != ".gguf" and len(model) <= _MAX_SHOWN and (advice_for_service := spelling_advice(model)):
+        return f"unknown model '{model}'; {advice_for_service}"
     candidates = list(MODELS)
     if os.path.isdir(path.parent):
         candidates += [str(p) for p in (*path.parent.glob("*.gguf"), *models_in(path.parent))]

@@ -48,7 +48,8 @@ def _training_rows(plan: DryRun, training: TrainingPlan) -> Iterator[_Row]:
         yield from sorted(_disk_rows(plan), key=lambda row: row[0] != "disk")  # next to the line on the models
         yield from _token_rows(plan)
     of_runs = (row for run in plan.runs for row in _run_rows(run))
-    yield from dict.fromkeys(row for row in of_runs if row[0] in ("language", "at once", "engine", WARNING_LABEL))
+    labels = ("language", "at once", "engine", "API key", WARNING_LABEL)
+    yield from dict.fromkeys(row for row in of_runs if row[0] in labels)
     yield from _precision_rows(plan)
     yield from _note_rows(plan)
 
@@ -70,6 +71,8 @@ def brief_lines(plan: DryRun) -> list[str]:
     lines = [f"plan: {size}, {_samples_text(plan)}; tokens: {_tokens_text(plan)}{cost}"]
     if any(run.prices is not None and run.prices.source != "user" for run in plan.runs):
         lines += (f"plan: {text}" for text in _price_texts(plan))
+    variables = (name for run in plan.runs if run.completion_tokens != 0 for name in run.engine.key_variables)
+    lines += dict.fromkeys(f"plan: sends the key in {name}" for name in variables)
     lines += dict.fromkeys(f"plan: {_language_text(run)}" for run in plan.runs if run.inferred_languages)
     if (episodes := next((run.episodes for run in plan.runs if run.episodes is not None), None)) is not None:
         lines.append(f"plan: {format_episodes(episodes)}")
@@ -106,6 +109,8 @@ def _run_rows(run: RunPlan) -> Iterator[_Row]:
             yield "at once", format_episodes(run.episodes)
         yield from _token_rows(single_run_plan)
         yield "engine", _engine(run.engine)
+        if run.engine.key_variables:
+            yield "API key", ", ".join(run.engine.key_variables)
     else:
         done = f" ({run.judged:,} done)" if run.judged else ""
         yield "work", f"{pluralise(run.samples, 'sample')} to judge{done}"

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import ModelError, UserError
-from halo_forge.models.registry import ENGINES, SERVER
+from halo_forge.models.registry import ENGINES, SERVER, ModelSource
 from halo_forge.models.spending import Spending
 from halo_forge.report.numbers import format_dollars
 from halo_forge.runs.spec import RunSettings, RunSpec
@@ -76,6 +76,13 @@ def _spent(spec: RunSpec) -> float:
         return 0.0 if spec.max_cost is None else sum(request_costs(files, spec.prices))
 
 
+def is_free(source: ModelSource) -> bool:
+    """Whether a model runs on the user's own machines. A plug-in or a URL may lead to a paid service."""
+    return source.engine in ENGINES if source.address is None else source.address.local_service is not None
+
+
 def _is_local(spec: RunSpec) -> bool:
-    """A function or a plug-in may ask a paid service."""
-    return not callable(spec.model) and spec.source_of(str(spec.model)).engine in ENGINES.keys() - {SERVER}
+    if callable(spec.model):  # it may ask a paid service
+        return False
+    source = spec.source_of(str(spec.model))
+    return is_free(source) and (source.address is None or spec.prices is None)

@@ -41,8 +41,8 @@ from halo_forge.types import Language, Problem
 _VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
 _JUDGE_OF_1_5 = 15
 _GO_TEST_SETUP = re.compile(r"\Apackage main\s+import \([^)]*\)\n")
-# Ollama was recorded as "unknown" if its model came from another registry, so both labels are ignored.
-_IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
+# LM Studio was recorded as "unknown", and so was Ollama if its model came from another registry.
+_IGNORED_SERVER_LABELS = ("server: Ollama", "server: LM Studio", "server: unknown")
 
 
 @dataclass(frozen=True, slots=True)

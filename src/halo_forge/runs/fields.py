@@ -31,7 +31,7 @@ from pydantic import (
 
 from halo_forge._compat.pickles import with_new_fields
 from halo_forge._util.tables import without_null
-from halo_forge.errors import UserError, did_you_mean, option_of, pip_install, quote
+from halo_forge.errors import MISSING_PROMPTS, UserError, did_you_mean, option_of, pip_install, quote
 from halo_forge.host import local_path
 from halo_forge.metrics import Metric
 from halo_forge.report.tracking.base import TRACKERS
@@ -74,7 +74,7 @@ class Settings(BaseModel, frozen=True):
             if any(detail["type"] == "path_type" and detail["loc"][0] == name for detail in error.errors()):
                 why = "give the path of a file with one id on each line" if name == "only" else "give a path"
             if first["type"] == "missing":
-                raise UserError(f"{option_of(name)} is missing") from None
+                raise UserError(MISSING_PROMPTS if name == "prompts" else f"{option_of(name)} is missing") from None
             raise UserError(f"{option_of(name)} {values[name]!r:.60}: {why}") from None
         for name, value in values.items():
             if isinstance(value, bool) and type(getattr(settings, name)) in (int, float):  # pydantic converts True to 1

@@ -14,7 +14,7 @@ from halo_forge._util.files import Source, open_file, read_text
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, ProblemFileError, UserError, pluralise
 from halo_forge.models import hub
-from halo_forge.models.base import Engine, FewShot, Sampler, capabilities
+from halo_forge.models.base import Engine, FewShot, GrowsContext, Sampler, capabilities
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.hub_gguf import HubGGUF
 from halo_forge.models.messages import Message, Prompt, Request
@@ -118,6 +118,8 @@ def fitting_problems(
     lengths = [problem.prompt_tokens for problem in problems.problems if problem.prompt_tokens is not None]
     if not lengths:
         return problems
+    if isinstance(model, GrowsContext):
+        model.use_whole_context()
     if cancel is not None and capabilities(model).tells_context_later and not isinstance(model, Sampler):
         list(model.reply([Request(_WARM_UP_PROMPT)], cancel))  # Ollama has a context only once the model is loaded
     context = capabilities(model).context

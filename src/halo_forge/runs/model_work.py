@@ -13,7 +13,7 @@ from functools import partial
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import EngineError, StoreError
 from halo_forge.models.adapter_caveats import adapter_caveats
-from halo_forge.models.base import Sampler, ServesWeights, capabilities
+from halo_forge.models.base import GrowsContext, Sampler, ServesWeights, capabilities
 from halo_forge.models.spending import spending_of
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import costs, identity, reuse
@@ -68,6 +68,7 @@ class ModelWork(RunWork):
         """Raises `UserError` if the model can't do the work. A dry run, which sets nothing up, gives no `cancel`."""
         request, spec = model.request, model.request.spec
         _reject_unfit_agent(model, judging)
+        _keep_context(model)
         if cancel is not None:
             _learn_context(model, listener, cancel)
         problems = request.chosen.problems if cancel is None else _with_failed_set_ups(model, judging, listener)
@@ -168,6 +169,13 @@ def _reject_unfit_agent(model: OpenedModel, judging: Judging) -> None:
         solver.check(engine, partial(AgentWorkspaces, judging.tasks))
 
 
+def _keep_context(model: OpenedModel) -> None:
+    """A run that has started with the whole context resumes with it."""
+    stored = model.request.stored_run()
+    if stored and not stored.model.grows_context and isinstance(model.engine, GrowsContext):
+        model.engine.use_whole_context()
+
+
 def _learn_context(model: OpenedModel, listener: Listener, cancel: threading.Event) -> None:
     """Load a model whose context is not known before that, if a longer one would continue stored work."""
     request, engine = model.request, model.engine
@@ -208,7 +216,8 @@ def _compared_with_stored(model: OpenedModel, requested: RunRecord) -> tuple[Run
 
     fingerprint = model.engine.fingerprint()
     changes = reuse.check_weights(stored, fingerprint, other_address=_other_address(model))
-    requested = replace(requested, model=replace(requested.model, fingerprint=fingerprint))
+    grows = capabilities(model.engine).grows_context or None
+    requested = replace(requested, model=replace(requested.model, fingerprint=fingerprint, grows_context=grows))
     return requested, replace(changes, differences=changes.differences + prompts)
 
 

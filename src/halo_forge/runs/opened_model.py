@@ -131,6 +131,8 @@ def open_model(
     request: ModelRequest, listener: Listener, cancel: threading.Event, *, dry_run: bool = False
 ) -> Iterator[OpenedModel]:
     """Open the model's engine, and free it when the context ends."""
+    if request.source.address is not None:
+        opening_notes.announce_shared_keys([request.spec], listener)
     with contextlib.ExitStack() as closing:
         model = _open(request, closing, listener, cancel, dry_run)
         listed_prices = capabilities(model.engine).prices

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from halo_forge._util.verbose import is_verbose
@@ -12,8 +12,17 @@ from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import SERVER
+from halo_forge.models.remote.keys import check_keys
+from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunStore
-from halo_forge.types.events import Note
+from halo_forge.types.events import Listener, Note
+
+
+def announce_shared_keys(specs: Iterable[RunSpec], listener: Listener) -> None:
+    """Apply `check_keys` to all runs of a command, before any of them sends a request."""
+    sources = (spec.source_of(str(spec.model)) for spec in specs if not callable(spec.model))
+    for warning in check_keys(recipient for source in sources for recipient in source.recipients):
+        listener(Note.warning(warning))
 
 
 def engine_note(opened_engine: Engine | Sampler, why: str, *, is_expected: bool = False) -> Note:

@@ -159,7 +159,7 @@ def check_weights(stored: RunRecord, fingerprint: JSONObject, *, other_address: 
     if comparison.match is Match.UNSURE:
         causes = "another checkpoint or adapter does that, but so do other hardware, builds and options of the server"
         return ModelChanges(warning=f"the server's model may have changed: {comparison.observed}; {causes}; {advice}")
-    why = "an earlier version stored the run" if before is None and fingerprint else "the server does not show that"
+    why = "an earlier version stored the run" if not before and fingerprint else "the server does not show that"
     what = "whether the server still has the same weights was not checked"
     return ModelChanges(unchecked=f"{what}, because {why}; {advice}")
 

@@ -5,6 +5,7 @@ The teacher's samples are an ordinary run. `halo_forge.training.examples` rewrit
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -18,6 +19,7 @@ from halo_forge.models.base import ReasoningEffort
 from halo_forge.models.cards import GpuChoice
 from halo_forge.models.controls import CONTROLS
 from halo_forge.models.registry import ENGINES, TORCH_ENGINES, EngineRequest, check_request
+from halo_forge.models.remote.address import as_url
 from halo_forge.runs.costs import require_server
 from halo_forge.runs.fields import several
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings
@@ -151,4 +153,4 @@ class Teacher:
             for name, value in self.settings.given().items()
             if name in _KEYS and name not in _NOT_IN_IDENTITY
         }
-        return {"model": self.model, **own}
+        return {"model": as_url(self.model, self.settings.engine, os.environ), **own}

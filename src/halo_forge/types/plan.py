@@ -36,6 +36,7 @@ class EnginePlan:
     context: int | None = None
     may_exceed_limit: bool = False  # see `Capabilities`
     prices: Prices | None = None  # the listed ones
+    key_variables: tuple[str, ...] = ()  # those whose API keys its servers get
 
 
 @dataclass(frozen=True, slots=True)

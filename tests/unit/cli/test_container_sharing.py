@@ -161,3 +161,12 @@ def test_windows_sees_that_a_run_is_alive(monkeypatch: pytest.MonkeyPatch) -> No
     with heartbeat.beating(Path("r.run.json")):
         assert heartbeat.is_beating(Path("r.run.json"))
     assert (heartbeat.is_beating(Path("r.run.json")), os.listdir()) == (False, [])
+
+
+def test_a_named_service_brings_its_own_variables_and_its_local_port(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("ANTHROPIC_API_KEY", "GROQ_API_KEY", "XAI_API_KEY"):
+        monkeypatch.setenv(name, "secret")
+    monkeypatch.setenv("OLLAMA_HOST", "0.0.0.0")
+    found = shared(model=["ollama:*", "anthropic:m", "https://api.x.ai/v1#m"])
+    assert {name for name in found.variables if name.endswith("_KEY")} == {"ANTHROPIC_API_KEY", "XAI_API_KEY"}
+    assert ("OLLAMA_HOST" in found.variables, 11434 in found.ports, found.local_models) == (True, True, [])

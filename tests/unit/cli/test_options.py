@@ -37,6 +37,7 @@ ALL = (ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOpti
 OF_RAFT = (*ALL, AgentOptions, training.CycleOptions, training.TrainingOptions)
 COMMANDS = {
     "benchmark run": (benchmark.RunOptions, (*ALL, AgentOptions)),
+    "benchmark suite": (benchmark.SuiteOptions, (*ALL, AgentOptions)),
     "benchmark checkpoints": (benchmark.CheckpointsOptions, (*ALL, AgentOptions)),
     "benchmark score": (benchmark.ScoreOptions, (ProblemOptions, JudgingOptions, OutputOptions)),
     "benchmark decide": (benchmark.DecideOptions, (*ALL, AgentOptions)),

@@ -6,7 +6,7 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import is_url
-from halo_forge.models.remote.address import api_key, parse_address
+from halo_forge.models.remote.address import parse_address
 
 
 @pytest.mark.parametrize(
@@ -65,14 +65,14 @@ def test_what_is_no_url() -> None:
 
 
 def test_a_key() -> None:
-    assert api_key({}) is None
-    assert api_key({"OPENAI_API_KEY": "  "}) is None
-    assert api_key({"OPENAI_API_KEY": "sk-abc\n"}) == "sk-abc"
+    assert parse_address("http://localhost", {}).key({}) is None
+    assert parse_address("http://localhost", {}).key({"OPENAI_API_KEY": "  "}) is None
+    assert parse_address("http://localhost", {}).key({"OPENAI_API_KEY": "sk-abc\n"}) == "sk-abc"
 
 
 @pytest.mark.parametrize("key", ["sk-hunter2\nsk-b", "sk-hunter2 b", "sk-hunter2é", "sk-hunter2\x00"])
 def test_a_key_that_cannot_be_sent_is_not_shown(key: str) -> None:
     with pytest.raises(ModelError) as caught:
-        api_key({"OPENAI_API_KEY": key})
+        parse_address("http://localhost", {}).key({"OPENAI_API_KEY": key})
     assert "OPENAI_API_KEY" in str(caught.value)
     assert "hunter2" not in str(caught.value)

@@ -357,7 +357,8 @@ def test_a_server_that_would_cut_the_prompt_gets_the_exact_rest() -> None:
 def test_ollama_gets_the_context_that_fits_where_the_model_was(
     loads: int, on_gpu: int, expected: int, caplog: pytest.LogCaptureFixture
 ) -> None:
-    pages: dict[str, Body] = {"/api/version": {"version": "0.24.0"}}
+    thinker = {"template": "", "capabilities": ["thinking"]}
+    pages: dict[str, Body] = {"/api/version": {"version": "0.24.0"}, "/api/show": thinker}
 
     def load(number: int, body: Body) -> Act:
         if (size := body["options"].get("num_ctx", 4096)) > loads:

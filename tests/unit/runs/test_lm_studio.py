@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.runs.experiments.suite_file import suite_of
+from support.asking import ask
 from support.limited import Limited, task
-from support.running import files_in, passes, problem, refusal, run, write_lines
-from support.serving import Act, Body, serving
+from support.running import files_in, passes, problem, read_json, refusal, run, write_lines
+from support.serving import Act, Body, answer, serving
 
 pytestmark = pytest.mark.slow
 
@@ -66,3 +68,31 @@ def test_a_longer_context_finishes_the_cut_answers(version: int, continues: bool
     assert "context_full" not in [caveat.kind for caveat in result.caveats]
     assert any(note.startswith("the context now has 2,000 tokens") for note in events.notes)
     assert not any(task(5) in str(asked.body) for asked in server.asked)
+
+
+def test_another_quantisation_does_not_resume_the_run() -> None:
+    pages = listing(2000)
+    coder = pages["/api/v1/models"]["models"][1]
+    with serving(Limited(), owned_by=OWNER, models=NAMES, pages=pages) as server:
+        coder["quantization"] = {"name": "Q4_K_M"}
+        run(model=server.url)
+        coder["quantization"] = {"name": "Q8_0"}
+        assert "the quantisation differs" in refusal(run, model=server.url, samples=3)
+    assert read_json("r.run.json")["model"]["runs_as"] == ["server: unknown"]  # as in the runs of earlier releases
+
+
+def test_it_gets_its_own_names_and_no_more_requests_than_it_runs() -> None:
+    pages = listing(2000)
+    pages["/api/v1/models"]["models"][1]["loaded_instances"][0]["config"]["parallel"] = 2
+    with serving(lambda _, body: Act(answer(body), after_s=0.02), owned_by=OWNER, models=NAMES, pages=pages) as server:
+        ask(server, count=8, repetition_penalty=1.05)
+    assert server.most_at_once <= 2
+    assert server.asked[0].body["repeat_penalty"] == 1.05
+
+
+def test_a_short_name_is_never_answered_by_whichever_model_is_loaded(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(owned_by=OWNER, models=("coder",), pages=listing(2000), any_name=True) as server:
+        monkeypatch.setenv("LM_STUDIO_API_BASE", server.url)
+        assert list(suite_of(["lmstudio:*"], ["demo"], {}).models) == ["lmstudio:coder", "lmstudio:other"]
+        assert refusal(run, model="lmstudio:other").endswith("lms load other")
+        assert refusal(run, model="lmstudio:new").endswith("lms get new")

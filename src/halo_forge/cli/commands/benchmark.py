@@ -27,6 +27,7 @@ The programs are compiled and run in a sandbox. With --agent, and on SWE-bench, 
 \b
 Examples:
 {FIRST_RUN}\
+  halo-forge benchmark run --model ollama:qwen3-coder -p humaneval -n 1
   halo-forge benchmark run --model model.gguf --prompts humaneval
   halo-forge benchmark run --model models/raft/cycle_5_final -p test.jsonl
   halo-forge benchmark run --model org/model --engine vllm \\
@@ -35,9 +36,9 @@ Examples:
   halo-forge benchmark run --model http://localhost:8000/v1 --agent \\
       --prompts swe-bench-verified --limit 10
 
-A server is any with OpenAI's interface: vLLM, llama-server, SGLang, Ollama, hosted ones. If it hosts several models,
-append #NAME to its URL. --engine openai --model NAME asks the server at OPENAI_BASE_URL. The key is read from
-OPENAI_API_KEY.
+The services of SERVICE:NAME are ollama, lmstudio, openai, anthropic, gemini, openrouter, deepseek, mistral, xai, groq
+and together. Each gets only its own key, such as ANTHROPIC_API_KEY. Any other server with OpenAI's interface is URL or
+URL#NAME, and gets OPENAI_API_KEY.
 
 Run the same command again to resume a run that was stopped. Samples that exist are not generated again. While it
 runs, benchmark report RESULT shows how far it is.
@@ -69,18 +70,20 @@ class RunOptions(AllGroups):
     dry_run: options.DryRun = False
 
 
-class SuiteOptions(Options):
-    """Measure several models on several benchmarks.
+class SuiteOptions(AllGroups):
+    """Rank several models, on one benchmark or more.
 
-    The file has the options of benchmark run as its keys: shared ones at the top, and further ones for each model and
-    benchmark (docs/reference/suites.md). Everything is checked first. Each model on each benchmark is an ordinary run,
-    and one that fails does not stop the others. The results are shown as one table.
+    Each model on each benchmark is an ordinary run, and one that fails does not stop the others. Everything is checked
+    first. The results are shown as one table.
 
     \b
-    Example:
-      samples = 5
-      models = ["model-Q8_0.gguf", "model-Q4_K_M.gguf"]
-      benchmarks = ["humaneval", {prompts = "composed", limit = 100}]
+    Examples:
+      halo-forge benchmark suite -m "ollama:*" -p humaneval --samples 1
+      halo-forge benchmark suite -m ollama:qwen3-coder -m openai:gpt-6-luna \\
+          -p humaneval --samples 1 --max-cost 2 --html best.html
+      halo-forge benchmark suite suite.toml
+
+    In a file, each model and benchmark can have its own options (docs/reference/suites.md).
 
     Run the same command again to resume the suite, or after adding a model or a benchmark. What is complete is kept.
 
@@ -88,15 +91,27 @@ class SuiteOptions(Options):
     judged, 130 stopped.
     """
 
-    file: Annotated[str, options.path_argument(metavar="FILE", help="The suite, in TOML.")]
-    output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
-    as_json: options.AsJson = False
-    html: options.Html = None
-    fresh: options.Fresh = False
-    rejudge: options.Rejudge = False
-    max_cost: options.MaxCost = None
+    COMMON = ("model", "prompts", "samples", "limit", "max_cost", "output", "html", "dry_run")
+    LEFT_OUT: ClassVar = {"model_name": "a suite's file names its models"}
+
+    context: typer.Context  # for `typed_options`
+    file: Annotated[
+        str | None,
+        options.path_argument(metavar="FILE", help="A suite in TOML, in place of the options of its runs."),
+    ] = None
+    model: Annotated[
+        list[str] | None,
+        options.model_option(
+            "--model", "-m", help="A model, as in benchmark run; repeatable. * matches those of Ollama or LM Studio."
+        ),
+    ] = None  # type: ignore[assignment]
+    prompts: Annotated[
+        list[str] | None, options.set_option("--prompts", "-p", help="A set of problems, or a file; repeatable.")
+    ] = None  # type: ignore[assignment]
+    output: Annotated[
+        str | None, options.output_option("DIR", "The folder for the results.", "results/ranking, or results/FILE")
+    ] = None
     dry_run: options.DryRun = False
-    verbose: options.Verbose = False
 
 
 class CheckpointsOptions(AllGroups):

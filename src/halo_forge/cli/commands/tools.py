@@ -105,7 +105,7 @@ class PrepareOptions(ProblemOptions, JudgingOptions):
 
 
 class ModelsOptions(Options):
-    """List the built-in and the cached models, and where they are."""
+    """List the built-in, cached, Ollama and LM Studio models."""
 
 
 class PullOptions(Options):

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from halo_forge.errors import UserError, os_errors, quote_path
 from halo_forge.host import PATH_MARKS
+from halo_forge.models.remote.services import named_service, provider_at
 
 MODEL_OPTIONS = frozenset({"model", "models", "teacher", "base", "describe"})
 OUTPUT_OPTIONS = frozenset({"output", "html", "nemo_gym"})
@@ -41,6 +42,7 @@ _LOCAL_SERVER = re.compile(
     r"(?:^|(?P<scheme>\w+)://(?:[^/\s]*@)?)(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\])(?::(?P<port>\d{1,5}))?(?![\w.:-])",
     re.IGNORECASE,
 )
+_URL = re.compile(r"https?://[^\s,]+", re.IGNORECASE)
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _MAX_PORT = 65_535
 
@@ -75,10 +77,10 @@ def shared_by(values: Mapping[str, object], *, output_is_folder: bool) -> Shared
     shared = finder.shared
     patterns = [*_PASSED_VARIABLES, *(f"{tracker.upper()}_*" for tracker in shared.trackers)]
     shared.variables |= {name for name in os.environ if any(fnmatchcase(name.upper(), one) for one in patterns)}
-    shared.variables = {name for name in shared.variables - _PATH_VARIABLES if name in os.environ}
-    for name in shared.variables:
+    for name in shared.variables - _PATH_VARIABLES:
         if name.upper() != "NO_PROXY":
-            finder.add_servers(os.environ[name])
+            finder.add_servers(os.environ.get(name, ""))
+    shared.variables = {name for name in shared.variables - _PATH_VARIABLES if name in os.environ}
 
     shared.paths = {
         path: is_writable
@@ -131,6 +133,10 @@ class _Finder:
 
     def _add_input(self, name: str, value: str) -> None:
         self.add_servers(value)
+        if name in MODEL_OPTIONS and (service := named_service(value)) is not None:
+            self.shared.variables.update(service.key_variables, [service.root_variable])
+            self.add_servers(service.url(os.environ))
+            return
         if "://" in value or (name in MODEL_OPTIONS and self.names_served_models):
             return
 
@@ -168,6 +174,8 @@ class _Finder:
             paths[name] = is_writable or paths.get(name, False)
 
     def add_servers(self, text: str) -> None:
+        for provider in filter(None, map(provider_at, _URL.findall(text))):
+            self.shared.variables.update(provider.key_variables)
         for found in _LOCAL_SERVER.finditer(text):
             port = int(found["port"] or _DEFAULT_PORTS.get(str(found["scheme"]).lower(), 0))
             if 0 < port <= _MAX_PORT:

@@ -8,8 +8,17 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions
-from halo_forge.cli.terminal import changed_command, err, out, print_plan, stoppable, suggest, with_progress
-from halo_forge.cli.typer_adapter import given_options, typed_options
+from halo_forge.cli.terminal import (
+    as_suite_command,
+    changed_command,
+    err,
+    out,
+    print_plan,
+    stoppable,
+    suggest,
+    with_progress,
+)
+from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently
 from halo_forge.host import program
 from halo_forge.models.cards import check_launcher
@@ -22,6 +31,7 @@ from halo_forge.runs.execute import execute
 from halo_forge.runs.experiments.suite_file import read_suite
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
+from halo_forge.types.events import Note
 
 
 def run_benchmark(options: RunOptions) -> int:
@@ -29,12 +39,20 @@ def run_benchmark(options: RunOptions) -> int:
     if options.config is not None:
         settings = read_suite(options.config).one_run(typed_options(settings, options.context), Display(err()))
     spec = RunSpec(**settings)
+    _warn_of_repeats(options)
     if spec.shard is None and spec.cluster is None:  # those are meant for several tasks
         check_launcher(spec.gpus, Display(err()), trains=False)
     try:
         return _execute(spec, options)
     except JudgedDifferently as error:
         raise JudgedDifferently(f"{error}: {changed_command({})} --rejudge") from None
+
+
+def _warn_of_repeats(options: RunOptions) -> None:
+    repeated = repeated_options(options.context)
+    if dropped := [f"--{name}" for name in ("model", "prompts") if name in repeated]:
+        Display(err())(Note.warning(f"benchmark run takes only the last {' and the last '.join(dropped)}"))
+        suggest(err(), "measure all of them", as_suite_command())
 
 
 def score_samples(options: ScoreOptions) -> int:

@@ -18,6 +18,7 @@ from halo_forge.cli.commands.benchmark import FIRST_RUN
 from halo_forge.cli.commands.tools import DoctorOptions
 from halo_forge.cli.handlers.doctor_cluster import run_cluster_doctor
 from halo_forge.cli.handlers.doctor_engines import DoctorLine, engine_lines
+from halo_forge.cli.handlers.models import print_local_models
 from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.errors import SandboxError, ToolchainError, UserError
@@ -144,6 +145,7 @@ def run_doctor(options: DoctorOptions) -> int:
     if sandbox is not None and sandbox.gaps:
         _print_gaps(sandbox)
     _print_fixes(printed_lines, has_sandbox=sandbox is not None)
+    print_local_models()
     first_run = FIRST_RUN if container_host() is None else FIRST_RUN.replace("halo-forge", program())
     out().print(f"\nTo start:\n{with_line_continuations(first_run)}", soft_wrap=True, end="")
     return 1 if sandbox is None else 0

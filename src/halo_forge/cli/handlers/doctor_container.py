@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from halo_forge.cli.container.image import find_image
 from halo_forge.cli.container.launcher import run_in_container
+from halo_forge.cli.handlers.models import print_local_models
 from halo_forge.cli.terminal import out, suggest
 from halo_forge.errors import UserError
 from halo_forge.host import program
@@ -16,6 +17,12 @@ from halo_forge.version import __version__
 
 def check_container(values: Mapping[str, object]) -> int:
     """Returns the exit status: 1 without a running engine. It builds no image, because that takes minutes."""
+    status = _check_engine(values)
+    print_local_models()  # the container gets only the servers that a command names
+    return status
+
+
+def _check_engine(values: Mapping[str, object]) -> int:
     console = out()
     console.print(f"halo-forge {__version__}, Python {platform.python_version()}, {platform.system()}\n")
     console.print(wrapped("compare, report and view work as they are. Programs run in a Linux container.", console))

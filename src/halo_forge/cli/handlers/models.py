@@ -8,16 +8,22 @@ from halo_forge.cli.commands.tools import PullOptions
 from halo_forge.cli.terminal import out, with_progress
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.errors import UserError
+from halo_forge.host import program, shell_join
 from halo_forge.models import hub
 from halo_forge.models.built_in import MODELS, cached
 from halo_forge.models.registry import find_model
+from halo_forge.models.remote.local_models import running_models
 from halo_forge.report.terminal import plain_table
 
 
 def list_models(_: Options) -> None:
-    """Print a table of the built-in models and of those in the Hugging Face cache."""
+    """Print a table of the built-in models, those in the Hugging Face cache, and those of local servers."""
     table = plain_table("model", "size", "where")
     table.columns[0].overflow = table.columns[-1].overflow = "fold"
+    for local in (served := running_models()):
+        size = "" if local.size_bytes is None else f"{local.size_bytes / 1e6:.0f} MB"
+        table.add_row(local.short_name, size, local.service.title)
+    table.columns[0].no_wrap = bool(served)  # so that a name can be pasted
     for name, model in MODELS.items():
         path = cached(model)
         where = f"not fetched yet (halo-forge models pull {name})" if path is None else str(path)
@@ -26,9 +32,24 @@ def list_models(_: Options) -> None:
         table.add_row(snapshot.hub_id, f"{snapshot.size_bytes / 1e6:.0f} MB", str(snapshot.path))
     out().print(table)
     out().print(
-        "\nYour own: --model FILE.gguf, OWNER/NAME:Q4_K_M, a model's or an adapter's directory, a hub id, or a "
-        "server: --model http://localhost:8000/v1",
+        "\nYour own: --model FILE.gguf, OWNER/NAME:Q4_K_M, a model's or an adapter's directory, a hub id, "
+        "SERVICE:NAME such as ollama:qwen3-coder, or a server: --model http://localhost:8000/v1",
     )
+
+
+def print_local_models() -> None:
+    """Print the models of a running Ollama or LM Studio for `doctor`, and the command that ranks them."""
+    if not (models := running_models()):
+        return
+
+    services = dict.fromkeys(model.service for model in models)
+    out().print(f"\nYour models in {' and '.join(service.title for service in services)}:")
+    for model in models:
+        out().print(f"  --model {shell_join([model.short_name])}", soft_wrap=True)
+    if len(models) > 1:
+        patterns = shell_join([word for service in services for word in ("--model", f"{service.name}:*")])
+        command = f"{program()} benchmark suite {patterns} --prompts humaneval --samples 1"
+        out().print(f"To rank them:\n  {command}", soft_wrap=True)
 
 
 def pull(options: PullOptions) -> None:
@@ -40,6 +61,10 @@ def pull(options: PullOptions) -> None:
     if source.hub_id is not None:
         out().print(str(hub.fetch(source.hub_id)), soft_wrap=True)
         return
+    if source.address is not None and (service := source.address.local_service) is not None:
+        raise UserError(
+            f"{service.title} fetches its own models; run: {service.fetch_command} {shell_join([source.name])}"
+        )
     if source.built_in is not None:
         source = replace(source, name=name, built_in=MODELS[name])  # the exact model, not a cached fallback
     elif source.hub_gguf is None:

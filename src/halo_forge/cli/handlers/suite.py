@@ -8,17 +8,19 @@ from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import CheckpointsOptions, SuiteOptions
 from halo_forge.cli.printing import note_sampled_gain, print_comparison
 from halo_forge.cli.terminal import err, out, print_plan, with_progress
-from halo_forge.cli.typer_adapter import given_options
+from halo_forge.cli.typer_adapter import given_options, typed_options
+from halo_forge.errors import UserError, option_of
 from halo_forge.report.progress import Display
 from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve, plan_curve
 from halo_forge.runs.experiments.suite import plan_suite, run_suite
-from halo_forge.runs.experiments.suite_file import read_suite
+from halo_forge.runs.experiments.suite_file import Suite, read_suite, suite_of
 from halo_forge.runs.spec import RunSpec
+
+_FOR_WHOLE_SUITE = {"output", "html", "fresh", "rejudge", "max_cost"}
 
 
 def measure_suite(options: SuiteOptions) -> int:
-    suite = read_suite(options.file)
-    suite = suite.with_options(
+    suite = _suite(options).with_options(
         output=options.output,
         html=options.html,
         fresh=options.fresh,
@@ -32,6 +34,18 @@ def measure_suite(options: SuiteOptions) -> int:
     console = err() if options.as_json else out()
     console.print(f"results  {suite.folder}", soft_wrap=True)
     return NOT_DONE if suite_result.failures else 0
+
+
+def _suite(options: SuiteOptions) -> Suite:
+    settings = typed_options(given_options(options, RunSpec.model_fields.keys() - _FOR_WHOLE_SUITE), options.context)
+    if options.file is None:
+        return suite_of(settings.pop("model", ()), settings.pop("prompts", ()), settings)
+
+    if "model" in settings and not options.file.endswith(".toml"):
+        raise UserError(f"'{options.file}' follows no option; give each model its own --model")
+    if settings:
+        raise UserError(f"{option_of(next(iter(settings)))}: the options of benchmark run belong in the suite's file")
+    return read_suite(options.file)
 
 
 def measure_folder(options: CheckpointsOptions) -> int:

@@ -86,6 +86,10 @@ class Continuation:
     async def _finished(self, prompt: Prompt, draft: Draft, budget: Budget) -> Reply:
         while draft.reply.finish_reason is FinishReason.LENGTH and (draft.may_be_longer or draft.may_continue):
             cut = draft.reply
+            if draft.has_outgrown_context:
+                draft = await self._in_longer_context(prompt, cut)
+                continue
+
             budget.last_failure = "the first one was cut before the run's token limit, and could not be finished"
             continued = await self._continued(prompt, cut, budget) if cut.n_tokens and not prompt.tools else None
             if continued is None and not draft.may_be_longer:
@@ -96,6 +100,17 @@ class Continuation:
                 self._requester.limits.own_end = cut.usage
             draft = again
         return draft.reply
+
+    async def _in_longer_context(self, prompt: Prompt, cut: Reply) -> Draft:
+        """Finish an answer that our own short context has cut. That uses up none of the sample's attempts."""
+        if cut.n_tokens and (continued := await self._continued(prompt, cut, self._requester.new_budget())):
+            return continued
+
+        # The same seed nearly always repeats the answer. If no draw does, a short one is better than no verdict.
+        draft = await self._drawn_again(prompt, cut, Budget(_FREE_DRAWS))
+        if draft.reply.error is not None:
+            (draft,) = await self._requester.answer(Request(prompt, cut.index), self._requester.new_budget())
+        return draft
 
     async def _continued(self, prompt: Prompt, written: Reply, budget: Budget) -> Draft | None:
         """The cut answer with its rest; ``None`` if the server does not continue it."""

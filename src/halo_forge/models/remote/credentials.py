@@ -43,8 +43,9 @@ class Credentials:
         return text if self.key is None else text.replace(self.key, "[key]")
 
     @property
-    def has_key(self) -> bool:
-        return self.key is not None or not self.headers.keys().isdisjoint(_KEY_HEADERS)
+    def keys(self) -> set[str]:
+        """The API keys among the secrets."""
+        return set(filter(None, (self.key, *map(self.headers.get, _KEY_HEADERS))))
 
 
 def parse_headers(given: object) -> dict[str, str]:

@@ -17,13 +17,12 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping, Sequence
-from contextlib import aclosing, closing
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from itertools import chain
 from pathlib import PurePath
-from typing import TypeVar
 
 from halo_forge.errors import EngineError
 from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
@@ -36,19 +35,17 @@ from halo_forge.models.remote.affinity import SlotAffinity
 from halo_forge.models.remote.continuation import Continuation
 from halo_forge.models.remote.credentials import Credentials
 from halo_forge.models.remote.fingerprint import take_fingerprint
-from halo_forge.models.remote.http import RetryPolicy, ServerClient
+from halo_forge.models.remote.http import RetryPolicy, ServerClient, ask_server
 from halo_forge.models.remote.listed_prices import published_prices
 from halo_forge.models.remote.prompts import find_prompts, known_tokens
 from halo_forge.models.remote.request_format import RequestFormat
 from halo_forge.models.remote.requesting import Requester
 from halo_forge.models.remote.sampling_fields import chosen_fields
-from halo_forge.models.remote.server_kinds import OLLAMA, Api, Overflow, ServedModel
+from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, Overflow, ServedModel
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
 from halo_forge.models.spending import Spending
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.usage import Usage
-
-T = TypeVar("T")
 
 # below this temperature vLLM decodes greedily, and then refuses several samples in one request
 _GREEDY_TEMPERATURE = 1e-5
@@ -63,7 +60,7 @@ _MAX_FAILED_PROBLEMS, _MAX_FAILED_ROUNDS = 10, 3
 
 
 class OpenAIEngine:
-    """The `Engine` for one server. It also implements `ServesWeights` and `fim.KnowsTokens`."""
+    """The `Engine` for one server. It also implements `ServesWeights`, `GrowsContext` and `fim.KnowsTokens`."""
 
     def __init__(
         self,
@@ -101,7 +98,7 @@ class OpenAIEngine:
             served = await servers.find_served_model(client, address, style, dry_run=dry_run)
             return await find_prompts(client, served, settings)
 
-        model, self._prompt_choice = _ask_with_short_retries(address, credentials, find)
+        model, self._prompt_choice = ask_server(address, credentials, _STARTUP_RETRIES, find)
         style = self._prompt_choice.style
         self._dry_run = dry_run
         self.settings = servers.settings_for_server(settings, style, model)
@@ -113,8 +110,8 @@ class OpenAIEngine:
         self._uses_affinity = (
             model.slots is not None and self._max_conversations <= model.slots and not settings.reuses_prompts
         )
-        self._concurrency = self._max_conversations if self._uses_affinity else (concurrency or model.kind.concurrency)
-        self._is_hosted = model.kind.is_generic and not address.is_local and credentials.has_key
+        self._concurrency = self._max_conversations if self._uses_affinity else (concurrency or model.concurrency)
+        self._is_hosted = model.kind.is_generic and not address.is_local and bool(credentials.keys)
         self._client = ServerClient(address, credentials, retry)
         self._client.root = model.root or self._client.root
         self.spending = spending or Spending()
@@ -122,6 +119,8 @@ class OpenAIEngine:
         self._requester = Requester(
             self._client, request_format, self.settings, chosen or {}, self._concurrency, self.spending
         )
+        if self._prompt_choice.thinking or settings.reasoning_effort not in (None, "none") or settings.reuses_prompts:
+            self.use_whole_context()
         self._continuation = Continuation(self._requester)
         self.info = ModelInfo(
             # llama-server names a model by its path
@@ -129,7 +128,7 @@ class OpenAIEngine:
             source=f"{address.base}{'' if address.api is None else address.api.value}#{model.name}",
             engine="openai",
             engine_version=f"{connection.LIBRARY}, server: {model.kind.name}",
-            runs_as=(f"server: {model.kind.name}",),
+            runs_as=(f"server: {(OTHER if model.kind.is_generic else model.kind).name}",),
             deterministic=False,
         )
         self._loop = EventLoopThread()
@@ -170,6 +169,9 @@ class OpenAIEngine:
     def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
         return self._loop.start(known_tokens(self._client, self._requester.format.model, texts)).result()
 
+    def use_whole_context(self) -> None:
+        self._requester.use_whole_context()
+
     def can_continue(self, prompt: Prompt) -> bool:
         return self._dry_run or self._loop.start(self._continuation.is_possible(prompt)).result()
 
@@ -194,6 +196,7 @@ class OpenAIEngine:
             polls=True,
             tells_context_later=self._requester.needs_context,
             fills_context=self._requester.format.model.kind.overflow is Overflow.LOWERS_LIMIT,
+            grows_context=self._requester.ollama_context.grows,
             is_hosted=self._is_hosted,
             may_exceed_limit=self.settings.limit.has_room and self._requester.format.model.kind.is_generic,
             closes_thinking=self._requester.format.model.kind.think_budget is not None,
@@ -270,7 +273,7 @@ def _initial_format(
 def _parallel_conversations(model: ServedModel, address: Address) -> int:
     """How many conversations can run in parallel without evicting each other from the server's cache."""
     if model.kind is not OLLAMA:
-        return min(model.kind.concurrency, model.slots or model.kind.concurrency)
+        return min(model.concurrency, model.slots or model.concurrency)
     # Ollama has one slot unless this variable gives it more, and its API does not say how many it has.
     slots = os.environ.get("OLLAMA_NUM_PARALLEL", "") if address.is_local else ""
     return max(1, int(slots)) if slots.isascii() and slots.isdecimal() else 1
@@ -278,17 +281,4 @@ def _parallel_conversations(model: ServedModel, address: Address) -> int:
 
 def default_sampling(address: Address, credentials: Credentials) -> dict[str, float] | None:
     """The server's own sampling settings, named as in `SamplingSettings`; ``None`` if it does not show them."""
-    return _ask_with_short_retries(address, credentials, lambda client: servers.default_sampling(client, address))
-
-
-def _ask_with_short_retries(
-    address: Address, credentials: Credentials, ask: Callable[[ServerClient], Awaitable[T]]
-) -> T:
-    """Call `ask` with a client that retries briefly: a starting server gets time, and a dead one is reported soon."""
-
-    async def ask_and_close() -> T:
-        async with aclosing(ServerClient(address, credentials, _STARTUP_RETRIES)) as client:
-            return await ask(client)
-
-    with closing(EventLoopThread()) as loop:
-        return loop.start(ask_and_close()).result()
+    return ask_server(address, credentials, _STARTUP_RETRIES, lambda client: servers.default_sampling(client, address))

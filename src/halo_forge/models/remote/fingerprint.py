@@ -2,7 +2,8 @@
 
 A fingerprint consists of the following, as far as the server provides them:
 
-- facts that change only with the weights: Ollama's digest, llama-server's sizes, a hash of its file on this machine;
+- facts that change only with the weights: Ollama's digest, llama-server's sizes, a hash of its file on this machine,
+  and the quantisation and the size that LM Studio lists;
 - the log-probabilities with which the model continues a fixed text. Another GPU, build or cache type changes them a
   little, and training changes them more. The ranges overlap, so only a large difference is taken as proof, or any
   difference together with another path of the weights, which vLLM shows.
@@ -31,12 +32,13 @@ _MIN_LOGPROB = -4.0  # a candidate with a lower log-probability is too noisy to 
 _MAX_SAME_DISTANCE, _MIN_OTHER_DISTANCE = 0.002, 1.0  # mean differences of log-probabilities
 _FACT_NAMES = {
     "digest": "Ollama's digest of the model",
+    "quantization": "the quantisation",
     "n_params": "the number of parameters",
     "n_vocab": "the size of the vocabulary",
     "size": "the size of the weights",
     "file": "the content of its file",
 }
-_CONCLUSIVE_FACTS = ("digest", "file")  # the facts whose equality proves that the weights are the same
+_CONCLUSIVE_FACTS = ("digest", "file", "quantization")  # if these and all others are equal, so are the weights
 
 _Logprobs = list[dict[str, float]]
 """For each generated token, the log-probabilities of the likeliest candidates."""

@@ -17,10 +17,10 @@ import logging
 import math
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import aclosing, closing
 from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
-from urllib.parse import urlsplit
 
 import aiohttp
 
@@ -43,6 +43,8 @@ from halo_forge.models.remote.failures import (
     reports_loop,
 )
 from halo_forge.models.remote.plain_events import PlainEvent, plain_event
+from halo_forge.models.remote.services import SERVICES
+from halo_forge.models.request_pool import EventLoopThread
 from halo_forge.types import JSONObject
 
 T = TypeVar("T")
@@ -54,7 +56,6 @@ _EVENTS_BEFORE_TOKENS = 8  # a stream may start with a few events, and then be s
 _BUSY_STATUSES = (429, 503, 529)
 _FAILURES_BEFORE_WARNING = 3  # failures of one request before a warning is logged
 _OPTIONAL_ATTEMPTS = 4  # for a route that the server may lack, and answer with HTTP 500
-ANTHROPIC_HOST = "api.anthropic.com"
 _ANTHROPIC_VERSION = "2023-06-01"
 _STREAM_CONTENT_TYPES = ("text/event-stream", "application/x-ndjson")  # OpenAI's and Ollama's
 
@@ -129,7 +130,7 @@ class ServerClient:
     def __init__(self, address: Address, credentials: Credentials, retry: RetryPolicy) -> None:
         self.base = address.base
         self.root = address.base.removesuffix("/v1")  # the base URL of a server's native API
-        self.host = urlsplit(address.base).hostname
+        self.address = address
         self.retry = retry
         self.last_answer_at = self._last_event_at = time.monotonic()  # the last whole answer; the last data at all
         self.open_requests = 0
@@ -221,7 +222,8 @@ class ServerClient:
     def _headers(self, *, as_anthropic: bool = False) -> dict[str, str]:
         key = self._credentials.key
         headers = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": key or ""} if as_anthropic else {}
-        if key is not None and not (as_anthropic and self.host == ANTHROPIC_HOST):  # others may read only this one
+        is_anthropic = as_anthropic and self.address.provider == SERVICES["anthropic"]
+        if key is not None and not is_anthropic:  # others may read only this one
             headers["authorization"] = f"Bearer {key}"
         return {**headers, **self._credentials.headers}
 
@@ -311,6 +313,19 @@ class ServerClient:
         if (error := reported_error(event)) is not None and not reports_loop(event):
             raise failure(response, error, self._credentials.masked)
         return event
+
+
+def ask_server(
+    address: Address, credentials: Credentials, retry: RetryPolicy, ask: Callable[[ServerClient], Awaitable[T]]
+) -> T:
+    """Call `ask` with a client of its own, and wait for the result."""
+
+    async def ask_and_close() -> T:
+        async with aclosing(ServerClient(address, credentials, retry)) as client:
+            return await ask(client)
+
+    with closing(EventLoopThread()) as loop:
+        return loop.start(ask_and_close()).result()
 
 
 class Backoff:

@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.models.remote.http import ServerClient
+from halo_forge.models.remote.services import SERVICES, provider_at
 from halo_forge.types import JSONObject, Prices
 
 # The keys of the prices for one token, in the order of the fields of `Prices`.
@@ -24,7 +25,7 @@ _MAX_PRICE_PER_TOKEN = 0.005  # a higher number has another unit: some services 
 
 async def litellm_deployments(client: ServerClient, card: JSONObject) -> list[JSONObject]:
     """What a LiteLLM gateway knows of the models behind a name. It lists every model as one of OpenAI."""
-    if card.get("owned_by") != "openai" or client.host == "api.openai.com":
+    if card.get("owned_by") != "openai" or client.address.provider == SERVICES["openai"]:
         return []
     listed = as_objects((await client.try_json(f"{client.base}/model/info")).get("data"))
     return [as_object(one.get("model_info")) for one in listed if one.get("model_name") == card["id"]]
@@ -45,8 +46,12 @@ def published_prices(base: str, model: str) -> Prices | None:
         return None
     import genai_prices  # slow to import
 
+    provider = provider_at(base)
+    where: JSONObject = (
+        {"provider_id": provider.price_list} if provider and provider.price_list else {"provider_api_url": base}
+    )
     try:
-        found = genai_prices.calc_price(genai_prices.Usage(), model.removeprefix("models/"), provider_api_url=base)
+        found = genai_prices.calc_price(genai_prices.Usage(), model.removeprefix("models/"), **where)
     except LookupError:
         return None
     values = (getattr(found.model_price, key, None) for key in _PACKAGE_KEYS)

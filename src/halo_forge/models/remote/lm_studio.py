@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from halo_forge.models.messages import as_objects
+from halo_forge.models.messages import as_object, as_objects, without_none
 from halo_forge.models.remote.failures import count_in
 from halo_forge.models.remote.http import ServerClient
+from halo_forge.types import JSONObject
 
 
 class Listed(NamedTuple):
-    """A language model, or a loaded instance of one. Only a loaded one has a `context`."""
+    """A language model, or a loaded instance of one. Only a loaded one has a `context`, and `parallel` requests."""
 
-    is_loaded: bool
+    key: str  # the same for all quantisations and instances of a model
+    weights: JSONObject  # what tells its quantisations apart
+    is_loaded: bool = False
     context: int | None = None
+    parallel: int | None = None
 
 
 async def language_models(client: ServerClient) -> dict[str, Listed]:
@@ -22,15 +26,26 @@ async def language_models(client: ServerClient) -> dict[str, Listed]:
     for model in as_objects((await client.try_json(f"{client.root}/api/v1/models")).get("models")):
         if model.get("type") == "embedding":
             continue
-        models[str(model.get("key"))] = Listed(is_loaded=False)
+
+        key, quantization = str(model.get("key")), as_object(model.get("quantization")).get("name")
+        weights = without_none(quantization=quantization, size=count_in(model, "size_bytes"))
+        models[key] = Listed(key, weights)
         for instance in as_objects(model.get("loaded_instances")):
-            models[str(instance.get("id"))] = Listed(True, count_in(instance.get("config"), "context_length") or None)
+            context, parallel = (
+                count_in(instance.get("config"), name) or None for name in ("context_length", "parallel")
+            )
+            models[str(instance.get("id"))] = Listed(key, weights, True, context, parallel)
     return models or await _before_version_0_4(client)
 
 
 async def _before_version_0_4(client: ServerClient) -> dict[str, Listed]:
     return {
-        str(model.get("id")): Listed(model.get("state") == "loaded", count_in(model, "loaded_context_length") or None)
+        str(model.get("id")): Listed(
+            str(model.get("id")),
+            without_none(quantization=model.get("quantization")),
+            is_loaded=model.get("state") == "loaded",
+            context=count_in(model, "loaded_context_length") or None,
+        )
         for model in as_objects((await client.try_json(f"{client.root}/api/v0/models")).get("data"))
         if model.get("type") != "embeddings"
     }
@@ -42,5 +57,5 @@ async def likely_models(client: ServerClient) -> list[str]:
     return [name for name, model in models.items() if model.is_loaded] or list(models)
 
 
-async def loaded_context(client: ServerClient, name: str) -> int | None:
-    return (await language_models(client)).get(name, Listed(is_loaded=False)).context
+async def listed_model(client: ServerClient, name: str) -> Listed:
+    return (await language_models(client)).get(name, Listed(name, {}))

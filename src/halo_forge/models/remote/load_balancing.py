@@ -62,6 +62,10 @@ class LoadBalancer:
     def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
         return self._engines[0].known_tokens(texts)
 
+    def use_whole_context(self) -> None:
+        for engine in self._engines:
+            engine.use_whole_context()
+
     def can_continue(self, prompt: Prompt) -> bool:
         return self._engines[0].can_continue(prompt)
 

@@ -33,7 +33,7 @@ from halo_forge.models.remote.failures import (
     TransientError,
 )
 from halo_forge.models.remote.http import Backoff, ServerClient
-from halo_forge.models.remote.ollama_context import longer_context
+from halo_forge.models.remote.ollama_context import OllamaContext
 from halo_forge.models.remote.refusals import RefusalTest, Refused
 from halo_forge.models.remote.reply import Choice
 from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, without_rejected
@@ -73,6 +73,7 @@ class Draft:
     may_continue: bool = False
     had_no_limit: bool = False
     error_if_cut: str | None = None
+    has_outgrown_context: bool = False  # whether a context has cut it that we have made longer since
 
 
 @dataclass(slots=True)
@@ -129,7 +130,7 @@ class Requester:
         self._throttle = Throttle(concurrency)
         self.needs_context = fmt.model.kind is OLLAMA or (fmt.model.kind is LM_STUDIO and fmt.model.context is None)
         self.limits = ServerLimits.of(fmt.model, client.base)
-        self._is_prepared, self._preparation_lock = False, asyncio.Lock()
+        self.ollama_context = OllamaContext(client, fmt, settings)
         self._joins_indentation: bool | None = None
         self._tokenizer_test_lock = asyncio.Lock()
         self._early_stop = EarlyStop(fmt.model, {**fmt.model.template_defaults, **settings.template_arguments})
@@ -144,7 +145,7 @@ class Requester:
             ModelError: the server refuses something that the user has to change.
             EngineError: the server is down.
         """
-        await self._prepare()
+        await self._fit_context(request.prompt)
         try:
             fmt, choices = await self._send_until_answered(request, budget)
         except NoAnswer as error:
@@ -159,28 +160,42 @@ class Requester:
         drafts = []
         for offset, choice in enumerate(choices):
             reply = token_healing.restore_reply(self._reply(sent, offset, choice, fmt), request.prompt, sent.prompt)
-            drafts.append(
-                Draft(reply, choice.may_be_longer, choice.may_continue, choice.had_no_limit, choice.error_if_cut)
-            )
+            draft = Draft(reply, choice.may_be_longer, choice.may_continue, choice.had_no_limit, choice.error_if_cut)
+            is_below_limit = (reply.n_tokens or 0) < tokens_left(request.prompt, self.settings, fmt.style)
+            if reply.finish_reason is FinishReason.LENGTH and is_below_limit and await self._outgrow_context(fmt):
+                draft = Draft(reply, may_be_longer=True, has_outgrown_context=True)
+            drafts.append(draft)
         return drafts
 
     async def ask_once(self, prompt: Prompt, max_tokens: int) -> Choice | None:
         """A short answer that tests the server; ``None`` if the server does not give one."""
-        await self._prepare()
+        await self._fit_context(prompt)
         request = Request(prompt)
         try:
             return await self._sender(self.format).short_answer(request, max_tokens, self._refusal_test(request))
         except (RequestRejected, NoAnswer, Refused):
             return None
 
-    async def _prepare(self) -> None:
-        """Choose Ollama's context, once, before the first request."""
-        async with self._preparation_lock:
-            if not self._is_prepared and (
-                context := await longer_context(self._client, self.format.model, self.settings, self.format.style)
-            ):
-                self.format = replace(self.format, ollama_context=context)
-            self._is_prepared = True
+    def use_whole_context(self) -> None:
+        if self.ollama_context.grows:
+            self.ollama_context.grows, self.needs_context = False, True
+
+    async def _fit_context(self, prompt: Prompt) -> None:
+        if self.format.model.has_ollama_api:
+            # The context has already grown for an answer that is continued.
+            await self.ollama_context.fit(0 if prompt.written else self.limits.estimated_tokens(prompt))
+            self._adopt_context()
+
+    async def _outgrow_context(self, fmt: RequestFormat) -> bool:
+        """Whether the next request gets a longer context than the one in `fmt`, which was too short."""
+        has_grown = fmt.ollama_context is not None and await self.ollama_context.outgrow(fmt.ollama_context)
+        self._adopt_context()
+        return has_grown
+
+    def _adopt_context(self) -> None:
+        if (tokens := self.ollama_context.tokens) != self.format.ollama_context:
+            self.format = replace(self.format, ollama_context=tokens)
+            self.checks.context = tokens
 
     def _with_token_healing(self, request: Request, fmt: RequestFormat) -> Request:
         if fmt.style is PromptStyle.CHAT:
@@ -229,7 +244,7 @@ class Requester:
         raise NoAnswer(f"no attempt gave a whole answer: {budget.last_failure}")
 
     async def _attempt(self, attempts: _Attempts) -> list[Choice] | None:
-        """Send the request once. Returns ``None`` if it has to be sent with another limit or other stop sequences."""
+        """Send the request once. Returns ``None`` if it has to be sent with another limit, context or stops."""
         fmt = self._current_format()
         fmt = attempts.fmt = fmt if attempts.echo is None else replace(fmt, echo=attempts.echo)
         await self._test_tokenizer(attempts.request, fmt, attempts.test)
@@ -243,6 +258,8 @@ class Requester:
         except (RequestRejected, TransientError) as failure:
             attempts.budget.attempts -= failure.is_paid
             attempts.budget.last_failure = failure.message
+            if isinstance(failure, RequestRejected) and failure.is_about_context and await self._outgrow_context(fmt):
+                return None
             if not (self._may_be_about_limit(request.prompt, fmt, failure) and await limit.adapt(failure)):
                 raise
             attempts.test.start_over()
@@ -413,7 +430,7 @@ class Requester:
                 f"Ollama puts every prompt to /v1/completions into the chat template, and {self._client.root}"
                 f"{fmt.api.value} refuses ({rejected.message}); give the address of Ollama itself, or use chat prompts"
             )
-        self.rejection_error = servers.rejection_error(rejected, base, model, options)
+        self.rejection_error = servers.rejection_error(rejected, self._client.address, model, options)
         setting_never_worked = (options or settings) and not self.has_answered
         if rejected.status not in _PROMPT_SPECIFIC_STATUSES or setting_never_worked:
             raise self.rejection_error from rejected
@@ -432,7 +449,7 @@ class Requester:
         if has_lengths and fmt.max_samples == 1 and self.format is fmt and "seed" in fmt.names:
             self.format = replace(fmt, max_samples=_SAMPLES_PER_REQUEST)
         if self.needs_context:  # it is reported only once the model is loaded
-            self.checks.context = await servers.loaded_context(self._client, fmt.model)
+            self.checks.context = self.ollama_context.tokens or await servers.loaded_context(self._client, fmt.model)
             self.needs_context = False
 
     def _error_replies(self, request: Request, why: str) -> list[Reply]:

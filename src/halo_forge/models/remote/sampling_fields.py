@@ -130,7 +130,7 @@ def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JS
             f"the Messages API has no {option_of(name)}; leave it out, or end the address in {Api.CHAT.value}"
         )
     if model.kind is not LLAMACPP and not api.is_ollama_native:
-        return {name: value}
+        return {model.kind.control_names.get(name, name): value}
     fields: JSONObject = {LLAMACPP_NAMES.get(name, name): value}
     if control.is_penalty:
         fields["repeat_last_n"] = model.context or _DEFAULT_PENALTY_WINDOW  # by default only the last 64 tokens

@@ -63,11 +63,8 @@ class ServerKind:
     sampling_switch: Mapping[str, object] = field(default_factory=dict)
     # the name for the model with which it was started. Under a listed name, it loads the weights without their adapter
     started_model: str | None = None
-
-    @property
-    def is_generic(self) -> bool:
-        """Whether it gets only OpenAI's API. Runs record all such servers under one name."""
-        return self.name == OTHER.name
+    is_generic: bool = False  # whether it gets only OpenAI's API. A run's identity has one name for all such servers
+    control_names: Mapping[str, str] = field(default_factory=dict)  # its own names for controls of sampling
 
 
 LLAMACPP = ServerKind(
@@ -112,9 +109,16 @@ SGLANG = ServerKind(
     tool_advice="start it with the --tool-call-parser that fits the model",
 )
 OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4, overflow=Overflow.LOWERS_LIMIT)
-OTHER = ServerKind("unknown", owned_by="", concurrency=16)
+OTHER = ServerKind("unknown", owned_by="", concurrency=16, is_generic=True)
 KOBOLDCPP = replace(OTHER, owned_by="koboldcpp", overflow=Overflow.CUTS_PROMPT, has_props=True)
-LM_STUDIO = replace(OTHER, owned_by="organization_owner", overflow=Overflow.LOWERS_LIMIT)
+LM_STUDIO = ServerKind(
+    name="LM Studio",
+    owned_by="organization_owner",
+    concurrency=4,
+    overflow=Overflow.LOWERS_LIMIT,
+    is_generic=True,
+    control_names={"repetition_penalty": "repeat_penalty"},
+)
 TRANSFORMERS = replace(
     OTHER,
     card_keys=frozenset({"id", "object", "created", "owned_by", "status"}),
@@ -156,6 +160,11 @@ class ServedModel:
     file: Path | None = None  # the GGUF file of a llama-server on this machine
     weights_path: str | None = None  # the directory or hub id from which vLLM has loaded the model
     root: str | None = None  # the base URL of the server's native API, if llama-swap is in front of it
-    facts: Mapping[str, object] = field(default_factory=dict)  # parameter count, vocabulary and size, for `fingerprint`
+    facts: Mapping[str, object] = field(default_factory=dict)  # such as the size of the weights, for `fingerprint`
     # template variables that requests must set, because the server overrides their defaults
     template_defaults: Mapping[str, object] = field(default_factory=dict)
+    parallel: int | None = None  # how many requests LM Studio runs at once, if it has loaded the model
+
+    @property
+    def concurrency(self) -> int:
+        return self.parallel or self.kind.concurrency

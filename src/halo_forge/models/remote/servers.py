@@ -18,14 +18,15 @@ from pathlib import Path
 from urllib.parse import quote
 
 from halo_forge.errors import EngineError, ModelError, did_you_mean, first_few
+from halo_forge.host import shell_join
 from halo_forge.models.base import LLAMACPP_NAMES, OFF_VALUES, SamplingSettings
 from halo_forge.models.chat_template import ChatTemplate
 from halo_forge.models.gguf import file_size
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.models.remote import lm_studio
-from halo_forge.models.remote.address import API_KEY, Address
+from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.failures import ProxyFailed, RequestRejected, count_in
-from halo_forge.models.remote.http import ANTHROPIC_HOST, ObjectReader, ServerClient
+from halo_forge.models.remote.http import ObjectReader, ServerClient
 from halo_forge.models.remote.listed_prices import litellm_deployments, service_prices
 from halo_forge.models.remote.reply import ReplyReader
 from halo_forge.models.remote.server_kinds import (
@@ -39,6 +40,7 @@ from halo_forge.models.remote.server_kinds import (
     ServedModel,
     kind_of,
 )
+from halo_forge.models.remote.services import LOCAL_SERVICES, SERVICES
 from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
@@ -52,7 +54,6 @@ _OWNERS_IGNORING_NAME = (LLAMACPP.owned_by, LM_STUDIO.owned_by, "koboldcpp")
 _SERVER_KEYS = ("id", "owned_by", "type", "display_name", "top_provider")
 _WEIGHT_FACTS = ("n_params", "n_vocab", "size")  # the keys of a llama-server's card that describe the weights
 _MAX_HEADER_BYTES = 32 * 2**20  # the largest plausible GGUF header, including the vocabulary
-_OPENROUTER_HOST = "openrouter.ai"
 _OLLAMA_SLOT_FIX = (0, 33)  # the first Ollama version that frees a slot after a parser error
 _UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
 _LLAMA_SWAP, _SWAP_TIMEOUT_S = "llama-swap", 600.0  # its ``owned_by``; it answers only once it has loaded the model
@@ -85,20 +86,17 @@ async def find_served_model(
     cards: list[JSONObject] = []
     connection_error: ModelError | None = None
     try:
-        cards = await _list_models(client)
+        cards = await list_models(client)
     except RequestRejected as rejected:
         if address.model is None or (dry_run and rejected.status == _NO_VALID_KEY):
-            raise rejection_error(rejected, address.base, None) from rejected
+            raise rejection_error(rejected, address, None) from rejected
     except EngineError as error:
-        advice = "start the server, or correct its address"
-        if isinstance(error.__cause__, ProxyFailed):
-            advice = "correct that variable, or add the server to NO_PROXY"
-        connection_error = ModelError(f"{error}; {advice}")
+        connection_error = unreachable_error(error, address)
         if address.model is None or dry_run:
             raise connection_error from error
     if cards and (model := await _started_model(client, address, cards, style, dry_run=dry_run)) is not None:
         return model
-    name = address.model or _only_model(await _candidates(client, cards), address.base)
+    name = address.model or _only_model(await _candidates(client, cards), address)
     is_llama_swap = cards and cards[0].get("owned_by") == _LLAMA_SWAP
     if is_llama_swap and (model := await _behind_llama_swap(client, name)) is not None:
         return model
@@ -106,22 +104,36 @@ async def find_served_model(
         if _is_named(card, name):
             return await _from_card(client, card, cards)
 
+    if cards and address.service == SERVICES["lmstudio"]:
+        await _require_in_lm_studio(client, name, cards)
+
     answered_as = None
     try:
         if dry_run:
             hint = did_you_mean(name, [card["id"] for card in cards])
-            _log.warning("the server does not list '%s'%s; only a real run tests that name", name, hint)
+            advice = _fetch_advice(address, name, cards)
+            _log.warning("the server does not list '%s'%s; only a real run tests that name%s", name, hint, advice)
         else:
             answered_as = await _send_test_request(client, name, style)
     except RequestRejected as rejected:
         # A 400 or 422 that does not name the model is about another field, which real requests will adapt.
         is_wrong_name = rejected.status not in (400, 422) or name in rejected.message
         if is_wrong_name and not rejected.asks_for_responses_api:
-            raise _no_model_error(rejected, address.base, name, cards) from rejected
+            raise _no_model_error(rejected, address, name, cards) from rejected
     except EngineError as error:
         if connection_error is not None:  # the list of models failed too, so the server is down
             raise connection_error from error
     return await _unlisted_model(client, name, cards, answered_as)
+
+
+async def _require_in_lm_studio(client: ServerClient, name: str, cards: Sequence[JSONObject]) -> None:
+    """Refuse a name that it does not offer. A test would prove nothing, as its loaded model answers to any name."""
+    key = name.partition("@")[0]  # without the quantisation
+    if any(card["id"] == key for card in cards):
+        return
+    if key in await lm_studio.language_models(client):
+        raise ModelError(f"LM Studio has not loaded '{name}'; run: lms load {shell_join([name])}")
+    raise ModelError(_lacks_model(client.base, name, cards) + _fetch_advice(client.address, name, cards))
 
 
 async def _candidates(client: ServerClient, cards: list[JSONObject]) -> list[JSONObject]:
@@ -191,7 +203,7 @@ async def default_sampling(client: ServerClient, address: Address) -> dict[str, 
 async def loaded_context(client: ServerClient, model: ServedModel) -> int | None:
     """The context length, in tokens, with which Ollama or LM Studio has loaded a model; ``None`` if it is unknown."""
     if model.kind is LM_STUDIO:
-        return await lm_studio.loaded_context(client, model.name)
+        return (await lm_studio.listed_model(client, model.name)).context
     return count_in(await ollama_entry(client, "ps", model.name), "context_length") or None
 
 
@@ -235,8 +247,10 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
     tokens = {key: str(props.get(key) or "") for key in ("bos_token", "eos_token")}
     facts = {key: count for key in _WEIGHT_FACTS if (count := count_in(card.get("meta"), key))}
     context = count_in(card, "max_model_len", "max_input_tokens") or count_in(card.get("meta"), "n_ctx")
+    parallel = None
     if kind is LM_STUDIO and cards:
-        context = await lm_studio.loaded_context(client, name) or context
+        listed = await lm_studio.listed_model(client, name)
+        context, parallel, facts = listed.context or context, listed.parallel, listed.weights
     is_anthropics_card = owner is None and card.get("type") == "model" and "display_name" in card
     deployments = await litellm_deployments(client, card) if cards else []
     return ServedModel(
@@ -248,8 +262,8 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
         answers_any_name=owner in _OWNERS_IGNORING_NAME,
         has_ollama_api=version is not None,
         ollama_version=None if version is None else tuple(map(int, re.findall(r"\d{1,9}", str(version)))),
-        is_anthropic=is_anthropics_card or client.host == ANTHROPIC_HOST,
-        is_openrouter="top_provider" in card or f".{client.host}".endswith(f".{_OPENROUTER_HOST}"),
+        is_anthropic=is_anthropics_card or client.address.provider == SERVICES["anthropic"],
+        is_openrouter="top_provider" in card or client.address.provider == SERVICES["openrouter"],
         upstream_names=tuple(str(deployment.get("key")) for deployment in deployments),
         prices=service_prices(card, deployments),
         slots=count_in(props, "total_slots") or None,
@@ -257,6 +271,7 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
         file=_local_file(props.get("model_path"), facts.get("size")) if client.is_local else None,
         weights_path=str(card["root"]) if kind is VLLM and card.get("root") else None,
         facts=facts,
+        parallel=parallel,
     )
 
 
@@ -282,12 +297,28 @@ async def _get_props(client: ServerClient, model: str | None) -> JSONObject:
     return props
 
 
-def rejection_error(rejected: RequestRejected, base: str, model: str | None, options: Sequence[str] = ()) -> ModelError:
+def unreachable_error(error: EngineError, address: Address) -> ModelError:
+    """The error for a server that does not answer, with advice."""
+    if isinstance(error.__cause__, ProxyFailed):
+        return ModelError(f"{error}; correct that variable, or add the server to NO_PROXY")
+
+    service = address.local_service or next((one for one in LOCAL_SERVICES if one.url({}) == address.base), None)
+    if service is not None:
+        what = f"{service.title} does not answer at {address.server} ({error.__cause__})"
+        return ModelError(f"{what}; to start it, run: {service.start_command}")
+    advice = "check your network" if address.provider else "start the server, or correct its address"
+    return ModelError(f"{error}; {advice}")
+
+
+def rejection_error(
+    rejected: RequestRejected, address: Address, model: str | None, options: Sequence[str] = ()
+) -> ModelError:
     """The error for a rejected request, with advice. `options` are the command-line options that caused it."""
+    base = address.base
     if options:
         advice = f"leave out {' or '.join(options)}"
     elif rejected.status in _UNAUTHORIZED_STATUSES:
-        advice = f"set {API_KEY} to a valid key for it, or give one with --header"
+        advice = f"set {address.key_variables[0]} to a valid key for it, or give one with --header"
     elif rejected.status in NOT_FOUND:
         advice = f"is {base} right, and its model '{model}'?" if model else f"is {base} right? It usually ends in /v1"
     elif rejected.status == _PAYMENT_REQUIRED:
@@ -297,7 +328,7 @@ def rejection_error(rejected: RequestRejected, base: str, model: str | None, opt
     return ModelError(f"the server at {base} refuses: {rejected.message}; {advice}")
 
 
-async def _list_models(client: ServerClient) -> list[JSONObject]:
+async def list_models(client: ServerClient) -> list[JSONObject]:
     url, about = f"{client.base}/models", "the list of its models"
     try:
         cards = (await client.request(url, None, about, ObjectReader)).get("data")
@@ -324,19 +355,34 @@ def _is_named(card: JSONObject, name: str) -> bool:
     return name in (card["id"], card["id"].removesuffix(":latest"))  # users of Ollama write "name" for "name:latest"
 
 
-def _only_model(cards: Sequence[JSONObject], base: str) -> str:
+def _only_model(cards: Sequence[JSONObject], address: Address) -> str:
     if len(cards) == 1:
         return str(cards[0]["id"])
     if not cards:
-        raise ModelError(f"the server at {base} has no model; load one, or name it: {base}#NAME")
-    raise ModelError(f"the server at {base} has {_names(cards)}; name one: --model {base}#{cards[0]['id']}")
+        raise ModelError(
+            f"the server at {address.base} has no model; load one, or name it: {address.with_model('NAME')}"
+        )
+    example = address.with_model(cards[0]["id"])
+    raise ModelError(f"the server at {address.base} has {_names(cards)}; name one: --model {example}")
 
 
-def _no_model_error(rejected: RequestRejected, base: str, model: str, cards: Sequence[JSONObject]) -> ModelError:
-    if not cards or rejected.status in (*_UNAUTHORIZED_STATUSES, _PAYMENT_REQUIRED):
-        return rejection_error(rejected, base, model)
+def _no_model_error(rejected: RequestRejected, address: Address, model: str, cards: Sequence[JSONObject]) -> ModelError:
+    if not (cards or address.local_service) or rejected.status in (*_UNAUTHORIZED_STATUSES, _PAYMENT_REQUIRED):
+        return rejection_error(rejected, address, model)
+    advice = _fetch_advice(address, model, cards)
+    return ModelError(f"{_lacks_model(address.base, model, cards)} ({rejected.message}){advice}")
+
+
+def _lacks_model(base: str, model: str, cards: Sequence[JSONObject]) -> str:
     hint = did_you_mean(model, [card["id"] for card in cards])
-    return ModelError(f"the server at {base} has no model '{model}'{hint}; it has {_names(cards)} ({rejected.message})")
+    return f"the server at {base} has no model '{model}'{hint}; it has {_names(cards) or 'none'}"
+
+
+def _fetch_advice(address: Address, model: str, cards: Sequence[JSONObject]) -> str:
+    """The end of a message, with the command that gives a local service the model; empty for other servers."""
+    kinds = {kind_of(card).name for card in cards}
+    service = address.local_service or next((one for one in LOCAL_SERVICES if one.title in kinds), None)
+    return "" if service is None else f"; to fetch it, run: {service.fetch_command} {shell_join([model])}"
 
 
 def _names(cards: Sequence[JSONObject]) -> str:

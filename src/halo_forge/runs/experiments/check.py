@@ -15,6 +15,7 @@ from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.directories import resolve
 from halo_forge.models.gguf import part_names
 from halo_forge.models.registry import find_model
+from halo_forge.models.remote.address import as_url
 from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, picklable
@@ -150,8 +151,9 @@ def _skipped_plan(planner: Planner, problems: ProblemSet, samples: int) -> RunPl
 
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
     settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED + _DIGESTED_BY_CONTENT}
+    model = as_url(str(spec.model), spec.engine, os.environ)
     # The path starts with the suite's folder, as the user has typed that.
-    settings["model"] = os.path.relpath(str(spec.model).removeprefix("@").removeprefix(SCRIPTED))
+    settings["model"] = os.path.relpath(model.removeprefix("@").removeprefix(SCRIPTED))
     settings.pop("prompt_revision", None)  # `sampling` has it, whether it was given or is that of the stored run
     sampling = {**sampling, "fim_template": spec.fim_template}  # a detected one is known only once the run has started
     problems = [(verdict_digest(p), p.category, p.group, p.difficulty) for p in judging.problems.problems]

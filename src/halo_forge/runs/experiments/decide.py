@@ -57,6 +57,7 @@ from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.inputs import choose_problems, download_model, id_file, preview_problems
 from halo_forge.runs.judging import adapt_to_verifier
+from halo_forge.runs.opening_notes import announce_shared_keys
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.precision import half_width, least_precise, smallest_difference
 from halo_forge.runs.publish import write_comparison_page
@@ -176,6 +177,7 @@ def plan_decision(
 def _checked_plan(design: _Design, listener: Listener, cancel: threading.Event) -> DryRun:
     """Check the judge and both models before anything is sampled or set aside. Returns the plan of the last look."""
     last, sampled = design.looks[-1], [side for side in design.sides if isinstance(side, SampledModel)]
+    announce_shared_keys((side.spec for side in sampled), listener)
     with id_file(design.ids) as only:
         last_look: dict[str, Any] = {"only": only, "samples": last.samples}
         specs = {side.name: RunSpec(**side.spec.given() | last_look) for side in sampled}

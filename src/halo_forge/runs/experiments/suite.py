@@ -1,8 +1,7 @@
 """Runs a suite: every model on every benchmark, each an ordinary run in a process of its own.
 
-A cell is one model on one benchmark. All cells are validated before the first one runs, without loading a model or
-querying a server. A cell that is complete and unchanged is skipped, so its model is not loaded and its server may be
-down.
+A cell is one model on one benchmark. All cells are validated before the first one runs, without loading a model. A
+cell that is complete and unchanged is skipped, so its model is not loaded and its server may be down.
 """
 
 from __future__ import annotations
@@ -24,6 +23,7 @@ from halo_forge.errors import (
     Cancelled,
     EngineError,
     HaloForgeError,
+    ModelError,
     ResultFileError,
     SuiteFailed,
     pluralise,
@@ -31,6 +31,7 @@ from halo_forge.errors import (
 )
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
+from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.results.companion_files import has_its_verdicts
 from halo_forge.results.find import load_results, unfinished_run
 from halo_forge.results.revisions import has_other_revision, outdated_prompt_revision
@@ -42,7 +43,7 @@ from halo_forge.runs.experiments.suite_file import Suite, within
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.model_request import ModelRequest
-from halo_forge.runs.opening_notes import kept_revision_note
+from halo_forge.runs.opening_notes import announce_shared_keys, kept_revision_note
 from halo_forge.runs.outputs import page_output, path_of, run_outputs, sample_results_output, write_file
 from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import track_result, write_comparison_page
@@ -94,6 +95,7 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
     specs = _with_common_prompts(suite.specs(), listener, former)
     page = declare_files(suite, specs)
     checked = _check(suite, specs, listener, cancel, dry_run=False)
+    announce_shared_keys((spec for cell, spec in specs.items() if checked.kept[_title(*cell)] is None), listener)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
     if suite.fresh:  # all at once, since a suite that stops is resumed without --fresh
@@ -157,7 +159,7 @@ def _with_common_prompts(
 
 
 def _unchecked_server_remark(result: Result) -> str:
-    """A hint for a skipped cell. We don't check its server's weights, because users load one model at a time there."""
+    """A hint for a skipped cell. Most servers' weights are not checked, as users load one model at a time."""
     return "; if its server has other weights now, add --fresh" if result.run_record.model.engine == SERVER else ""
 
 
@@ -165,13 +167,15 @@ def plan_suite(suite: Suite, listener: Listener, cancel: threading.Event, former
     """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
     specs = _with_common_prompts(suite.specs(), listener, former)
     declare_files(suite, specs)
+    with within(suite.origin):
+        announce_shared_keys(specs.values(), listener)
     return _check(suite, specs, listener, cancel, dry_run=True).plan
 
 
 def declare_files(suite: Suite, specs: Mapping[_Cell, RunSpec]) -> Path | None:
     """Check the files of all cells together, since one may read what another writes. Returns the report's path."""
     page = page_output(suite.shared.get("html"), suite.folder.name, creates=suite.folder)
-    reads = [suite.origin]
+    reads = [suite.origin] if suite.origin else []
     writes = [Output(suite.folder / COMPLETE_CELLS_FILE, head_matches(rb"\A[0-9a-f]{64}\n"))]
     for spec in specs.values():
         reads += spec.inputs
@@ -261,6 +265,8 @@ def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_h
         return None
     if unfinished_run(str(spec.output)) is not None:  # a stopped --rejudge leaves the earlier result in place
         return None
+    if _has_other_weights(request):  # its run says so
+        return None
     with contextlib.suppress(OSError, ResultFileError, IndexError):
         is_recorded = _line_of(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes()
         result = load_results([str(spec.output)]).results[0]
@@ -268,6 +274,23 @@ def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_h
             # Without its samples, a run could not be resumed.
             return result if not request.files.samples.exists() or has_its_verdicts(result) else None
     return None
+
+
+def _has_other_weights(request: ModelRequest) -> bool:
+    """Whether Ollama or LM Studio now lists other weights for a cell. Users name a cell to keep it in spite of that."""
+    address, stored = request.source.address, request.stored_run().model.fingerprint
+    if not (stored and address and address.local_service and address.model):
+        return False
+    if request.name not in (address.model, address.with_model(address.model.removesuffix(":latest"))):
+        return False
+    from halo_forge.models.remote.local_models import models_at  # the HTTP client is slow to import
+
+    try:
+        models = models_at(address, request.source.recipients[0].credentials)
+    except ModelError:  # the server of a complete cell may be down
+        return False
+    listed = (model.weights for model in models if model.is_named(address.model))
+    return any(compare_fingerprints(stored, weights).match is Match.OTHER for weights in listed)
 
 
 def _fits_from_earlier_release(result: Result, request: ModelRequest, judging: Judging) -> bool:

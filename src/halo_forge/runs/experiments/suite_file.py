@@ -17,14 +17,17 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from halo_forge._util.files import read_toml, stem
-from halo_forge.errors import UserError, did_you_mean, quote, quote_path
+from halo_forge.errors import MISSING_PROMPTS, UserError, did_you_mean, quote, quote_path
 from halo_forge.host import local_path
 from halo_forge.models.built_in import MODELS
 from halo_forge.models.directories import model_directory
+from halo_forge.models.registry import AUTO, find_model
+from halo_forge.models.remote.address import as_short_name, as_url, service_of
 from halo_forge.problems import registry
 from halo_forge.problems.benchmarks import BENCHMARKS
 from halo_forge.results.unfinished import files_of_run
-from halo_forge.runs.costs import without_needless_limits
+from halo_forge.runs.costs import is_free, without_needless_limits
+from halo_forge.runs.experiments.model_patterns import matching_models
 from halo_forge.runs.fields import SCRIPTED, Shard, expand_user_path
 from halo_forge.runs.outputs import result_file, safe_name
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings, RunSpec, ScoreSettings
@@ -38,6 +41,7 @@ _PATH_KEYS = (
     "llama_cpp",
 )  # fmt: skip
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
+_COMMAND_LINE_FOLDER = "results/ranking"
 _SUITE_KEYS = frozenset({"output", "html"})
 # Keys that a model's entry may override although they are `ScoreSettings`.
 _MODEL_OR_BENCHMARK_KEYS = {"workers", "cluster", *PRICE_SETTINGS, "hardware_metrics", "results_jsonl", "track"}
@@ -53,7 +57,7 @@ class Suite:
     """The settings in a suite's TOML file: shared ones, and those of each model and each benchmark.
 
     Attributes:
-        origin: the file's name, for error messages.
+        origin: the file's name, for error messages; empty for a suite from the command line.
         shared: the top-level settings.
         models, benchmarks: the settings of each entry, keyed by its name.
         fresh, rejudge: the options of this command, which a file cannot have.
@@ -99,8 +103,11 @@ class Suite:
         """Whether the model's name comes from its server. File names then use the address, as it may be offline."""
         entry = self.models[model]
         source = entry["model"]
-        if not isinstance(source, str) or "model_name" in entry or model != _default_name(entry, "model"):
+        engine = entry.get("engine", self.shared.get("engine"))
+        if not isinstance(source, str) or "model_name" in entry or model != _default_name(entry, "model", engine):
             return False
+
+        source = as_url(source, engine, os.environ)
         if "#" in source:  # the user names the model, but the default name of URL#NAME,URL is no name for a table
             return "://" in model
         return "://" in source or source.startswith("@")
@@ -114,7 +121,7 @@ class Suite:
         specs = {}
         for model in self.models:
             for benchmark in self.benchmarks:
-                with within(f"{self.origin}: {model} on {benchmark}"):
+                with within(self.origin), within(f"{model} on {benchmark}"):
                     cell = {name: value for name, value in self.cell(model, benchmark).items() if value is not None}
                     specs[model, benchmark] = RunSpec(**cell, fresh=self.fresh, rejudge=self.rejudge)
         return dict(zip(specs, without_needless_limits(list(specs.values())), strict=True))
@@ -187,7 +194,7 @@ def within(location: str) -> Iterator[None]:
     try:
         yield
     except UserError as error:
-        raise type(error)(f"{location}: {error}") from None
+        raise type(error)(f"{location}: {error}" if location else str(error)) from None
 
 
 def read_settings(path: str, keys: Collection[str], manual: str) -> dict[str, Any]:
@@ -209,12 +216,49 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any], *, origin: st
         shared = _parse_table(content, _KEYS, folder, "models", "benchmarks")
         if not isinstance(shared.get("output", ""), str) or not isinstance(shared.get("html", ""), str):
             raise UserError("output and html are paths; put them in quotes")
-        models = _parse_entries(raw_models, "models", "model", _KEYS - _BENCHMARK_KEYS, folder)
-        benchmarks = _parse_entries(raw_benchmarks, "benchmarks", "prompts", _KEYS - _MODEL_KEYS - _SUITE_KEYS, folder)
+        models = _parse_entries(raw_models, "models", "model", _KEYS - _BENCHMARK_KEYS, folder, shared)
+        benchmarks = _parse_entries(
+            raw_benchmarks, "benchmarks", "prompts", _KEYS - _MODEL_KEYS - _SUITE_KEYS, folder, shared
+        )
         if raw_models or raw_benchmarks:  # one of the two lists may be replaced by a top-level `model` or `prompts`
             models |= _top_level_entry(shared, models, "models", "model")
             benchmarks |= _top_level_entry(shared, benchmarks, "benchmarks", "prompts")
     return Suite(origin, shared, models, benchmarks)
+
+
+def suite_of(models: Sequence[str], prompts: Sequence[str], settings: Mapping[str, Any]) -> Suite:
+    """The suite of a command line. Its folder is always the same, so that a further model joins the earlier ones."""
+    if not models:
+        raise UserError("give a suite's file, or its models, such as --model 'ollama:*' --prompts humaneval")
+    if not prompts:
+        raise UserError(MISSING_PROMPTS)
+
+    suite = Suite("", {"output": _COMMAND_LINE_FOLDER, **settings}, models={}, benchmarks={})
+    advice = "give them names in a suite's file"
+    for value in dict.fromkeys(prompts):
+        with within(f"--prompts {value}"):
+            _add_entry(suite.benchmarks, _name_of({"prompts": value}, "prompts"), {"prompts": value}, advice)
+
+    for model in (match for typed in models for match in matching_models({**settings, "model": typed}) or [typed]):
+        entry, engine = {"model": model}, settings.get("engine")
+        short_name = as_short_name(model, os.environ).removesuffix(":latest")
+        # Several services offer a model under one name, and their runs must not meet in that folder.
+        has_service = service_of(short_name, engine, os.environ) is not None and not short_name.endswith(":")
+        name = short_name if has_service else _name_of(entry, "model", engine)
+        if name not in suite.models or not (has_service or suite.models[name] == entry):
+            with within(f"--model {_URL_SECRETS.sub('', model)}"):
+                _add_entry(suite.models, name, entry, advice)
+    return _with_free_local_models(suite)
+
+
+def _with_free_local_models(suite: Suite) -> Suite:
+    """A command line has one set of prices. Beside a paid model, they are not meant for the local ones."""
+    engine = suite.shared.get("engine", AUTO)
+    local = [name for name, entry in suite.models.items() if is_free(find_model(entry["model"], engine))]
+    if len(local) == len(suite.models):
+        return suite
+    free = {name: suite.models[name] | dict.fromkeys(PRICE_SETTINGS) for name in local}
+    return replace(suite, models=suite.models | free)
 
 
 def _parse_table(
@@ -258,7 +302,9 @@ def _path_in_folder(key: str, value: object, folder: str) -> object:
     return prefix + path if os.path.exists(path) or model_directory(Path(path)) else value  # cycle_N_final is no file
 
 
-def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str], folder: str) -> _Entries:
+def _parse_entries(
+    section: object, title: str, key: str, allowed: frozenset[str], folder: str, shared: dict[str, Any]
+) -> _Entries:
     """Parse the section `title`: a list of names or tables, or a table of those. A bare name is the value of `key`."""
     # With [models] in place of [[models]], the settings of one entry would each become an entry.
     if isinstance(section, Mapping) and not _is_one_entry(section, key):
@@ -266,6 +312,7 @@ def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str
     if isinstance(section, str) or not isinstance(section, Sequence):
         raise UserError(f'{title} has to be a list; write {title} = ["…"], or [[{title}]] above each of them')
     entries: _Entries = {}
+    matches: set[str] = set()  # the names of those that a pattern has added
     for number, raw in enumerate(section, 1):
         with within(f"entry {number} of {title}"):
             table = dict(raw) if isinstance(raw, Mapping) else {key: raw}
@@ -275,12 +322,29 @@ def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str
             entry = _parse_table(table, allowed, folder, "name")
             if key not in entry:
                 raise UserError(f'{key} is missing; add {key} = "…"')
-            name = _default_name(entry, key) if explicit_name is None else str(explicit_name)
-            for other in entries:
-                if safe_name(other).casefold() == safe_name(name).casefold():
-                    raise UserError(f'it would share its files with the earlier {quote(other)}; give name = "…"')
-            entries[name] = entry
+
+            engine = (shared | entry).get("engine")
+            if key == "model" and (models := matching_models(shared | entry)) is not None:
+                for match in (entry | {key: model} for model in models):
+                    name = " ".join(filter(None, (str(explicit_name or ""), _default_name(match, key, engine))))
+                    if entries.get(name, {}).get(key) != match[key]:
+                        _add_entry(entries, name, match)
+                        matches.add(name)
+                continue
+
+            name = _default_name(entry, key, engine) if explicit_name is None else str(explicit_name)
+            if name in matches and entries[name][key] == entry[key]:  # a model's own entry wins
+                matches.remove(name)
+                del entries[name]
+            _add_entry(entries, name, entry)
     return entries
+
+
+def _add_entry(entries: _Entries, name: str, entry: dict[str, Any], advice: str = 'give name = "…"') -> None:
+    for other in entries:
+        if safe_name(other).casefold() == safe_name(name).casefold():
+            raise UserError(f"it would share its files with the earlier {quote(other)}; {advice}")
+    entries[name] = entry
 
 
 def _is_one_entry(section: Mapping[Any, object], key: str) -> bool:
@@ -294,18 +358,18 @@ def _top_level_entry(shared: dict[str, Any], entries: _Entries, title: str, key:
     if entries:
         raise UserError(f"there are both {key} and {title}; make it one of the {title}")
     try:
-        return {_name_of(shared, key): {key: shared.pop(key)}}
+        return {_name_of(shared, key, shared.get("engine")): {key: shared.pop(key)}}
     except UserError:  # its advice to add a name would not work at the top level
         raise UserError(f"{key} takes one name or path; put anything else into {title}") from None
 
 
-def _default_name(entry: Mapping[str, Any], key: str) -> str:
+def _default_name(entry: Mapping[str, Any], key: str, engine: object) -> str:
     """An entry's name with its agent program, because a suite may run the same model in several programs."""
-    name, program = _name_of(entry, key), entry.get("agent_program")
+    name, program = _name_of(entry, key, engine), entry.get("agent_program")
     return f"{name} in {Path(program).stem}" if isinstance(program, str) and "model_name" not in entry else name
 
 
-def _name_of(entry: Mapping[str, Any], key: str) -> str:
+def _name_of(entry: Mapping[str, Any], key: str, engine: object = None) -> str:
     """An entry's default name, for tables and file names. It must not depend on other entries, which may change."""
     value = entry[key]
     if key == "model" and "model_name" in entry:
@@ -315,6 +379,8 @@ def _name_of(entry: Mapping[str, Any], key: str) -> str:
         raise UserError(f'{kind} needs a name; give {{"name": "…", "{key}": …}}')
     if not isinstance(value, str):
         raise UserError(f'{key} is no text; put it in quotes, or add name = "…"')
+    if key == "model":
+        value = as_url(value, engine, os.environ)
     if "://" in value:  # http://user:password@HOST/v1#MODEL gives MODEL, or else HOST
         address = _URL_SECRETS.sub("", value)
         return address.partition("#")[2] or address.split("://")[1].split("/")[0]

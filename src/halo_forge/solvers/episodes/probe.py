@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from halo_forge.errors import Cancelled, ModelError, NoToolCalls, quote
-from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, capabilities
+from halo_forge.models.base import GGUF_ENGINES, Engine, GrowsContext, Sampler, capabilities
 from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool
 from halo_forge.solvers.conversation import BASH, conversation
 from halo_forge.solvers.episodes.recording import parse_tool_calls, plain_step
@@ -94,6 +94,8 @@ def require_accepted(reply: Reply, engine: Engine, what: str, advice: str = _REF
 
 def learn_context(engine: Engine, cancel: threading.Event) -> None:
     """Ask a question, if the engine knows its context only after a first reply."""
+    if isinstance(engine, GrowsContext):
+        engine.use_whole_context()
     if capabilities(engine).tells_context_later:
         _ask(engine, Prompt("a test of the context", (Message("user", "Reply with OK."),)), cancel)
 
