@@ -20,6 +20,7 @@ from halo_forge.models.cards import GpuChoice
 from halo_forge.models.controls import CONTROLS
 from halo_forge.models.registry import ENGINES, TORCH_ENGINES, EngineRequest, check_request
 from halo_forge.models.remote.address import as_url
+from halo_forge.models.remote.keys import check_keys
 from halo_forge.runs.costs import require_server
 from halo_forge.runs.fields import several
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings
@@ -132,6 +133,15 @@ class Teacher:
         except ModelError as error:
             reason = for_teacher(str(error))
             raise ModelError(reason if reason.startswith("--teacher") else f"--teacher: {reason}") from None
+
+    def checked_key_variables(self) -> tuple[str, ...]:
+        """The variables of its keys. This is no part of `check`, because a teacher that is done needs no key."""
+        try:
+            source = self.settings.source_of(self.model)
+        except ModelError:  # `check` reports it
+            return ()
+        check_keys(source.recipients)
+        return source.key_variables
 
     def gpus(self, student: GpuChoice) -> GpuChoice:
         """The teacher's ``--gpus``. A GGUF file does not inherit it, because llama.cpp uses all cards anyway."""

@@ -18,7 +18,6 @@ from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, ModelSource, as_model_name, find_model, open_engine
-from halo_forge.models.remote.keys import check_keys
 from halo_forge.models.sizing import this_machine
 from halo_forge.problems import ProblemSet
 from halo_forge.results.raft_run import BASELINE, FINAL, SHAM
@@ -143,9 +142,7 @@ def preview(
     if is_new and plan.greedy_test is None and not plan.settings.is_agent:  # no baseline shows yet whether it thinks
         plan = replace(plan, greedy_test=not thinks)
     if (unpaid := setup.unpaid_teacher) is not None:
-        source = unpaid.settings.source_of(unpaid.model)
-        check_keys(source.recipients)
-        teacher = replace(teacher, key_variables=source.key_variables)
+        teacher = replace(teacher, key_variables=unpaid.checked_key_variables())
     cycles, finished = paths.cycles(plan.cycles), setup.finished_trainings()
     outdated = [cycle.samples for cycle in with_outdated_samples(cycles)]
 
