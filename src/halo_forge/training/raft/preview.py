@@ -141,6 +141,8 @@ def preview(
     is_new = fresh or not (plan.is_of_earlier_release or any(map(Path.exists, paths.base_results(plan))))
     if is_new and plan.greedy_test is None and not plan.settings.is_agent:  # no baseline shows yet whether it thinks
         plan = replace(plan, greedy_test=not thinks)
+    if (unpaid := setup.unpaid_teacher) is not None:
+        teacher = replace(teacher, key_variables=unpaid.checked_key_variables())
     cycles, finished = paths.cycles(plan.cycles), setup.finished_trainings()
     outdated = [cycle.samples for cycle in with_outdated_samples(cycles)]
 
