@@ -162,6 +162,25 @@ def test_a_later_block_corrects_one_part_of_a_program(language: Language) -> Non
         assert (program.count(RIGHT), "n - n" in program) == (1, False), program
 
 
+GO_MAIN = "func main() {\n\tfmt.Println(twice(21))\n}\n"
+GO_START, GO_HELPER = 'package main\nimport "fmt"\n', "func twice(n int) int {\n\treturn SUM\n}\n"
+
+
+@pytest.mark.parametrize(
+    ("language", "blocks", "passes"),
+    [
+        (Language.GO, (GO_START, GO_HELPER, GO_MAIN), True),
+        (Language.GO, (GO_START + GO_HELPER + GO_MAIN, GO_HELPER.replace("SUM", "SUM" + " + 0" * 50)), True),
+        (Language.GO, (GO_START + GO_MAIN, f'package main\nimport "os"\n{GO_HELPER}'), False),
+        (Language.C, (f"// twice.h\n{C.files[2]}// main.c\n{C.files[1]}{C.files[0]}",), True),
+    ],
+    ids=["steps", "a longer helper", "an unused import", "files in one block"],
+)
+def test_a_program_is_compiled_whole(judges: Judges, language: Language, blocks: tuple[str, ...], passes: bool) -> None:
+    verdict = judge(judges.verifier(language, Limits()), request(language, "program"), sample_of(language, *blocks))
+    assert verdict.passed is passes, verdict.detail
+
+
 @pytest.mark.parametrize(
     ("language", "template"),
     [

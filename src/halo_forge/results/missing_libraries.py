@@ -5,7 +5,7 @@ import re
 _MISSING = re.compile(
     r"fatal error: '?([\w./+-]+)(?:: No such file|' file not found)"  # gcc, clang
     r"|error: package ([a-z][\w.]*) does not exist"  # javac
-    r"|(?:undeclared crate or module|unlinked crate|missing crate|can't find crate for) `(\w+)`"  # rustc
+    r"|(?:undeclared crate or module|unlinked crate|unresolved import|can't find crate for) `(\w+)`"  # rustc
     r'|cannot find package "([^"]+)"'  # go
     r"|Cannot find (?:module|package) '([^'./][^']*)'"  # tsc, node
 )

@@ -40,7 +40,7 @@ from halo_forge.types import Outcome, Problem, Sample, SampleForm
 from halo_forge.types.languages import Language
 
 # A short line that names a file, as a heading or a comment: "**stack.h**", "// File: stack.hpp"
-_NAMED_FILE = re.compile(r"^(?!.{0,20}# ?include).{0,60}?(?<![\w-])([\w-]{1,60}\.(?:h|hpp|py|php))\b.{0,30}$", re.M)
+_NAMED_FILE = re.compile(r"^(?!.{0,20}# ?include).{0,60}?(?<![\w-])([\w-]{1,60}\.(?:h|hpp|py|php|sh))\b.{0,30}$", re.M)
 
 
 def is_only_reasoning(text: str) -> bool:

@@ -17,7 +17,7 @@ from halo_forge.answers.extract.assembly import assemble, is_large_enough
 from halo_forge.answers.extract.blocks import Block, looks_like_code
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.completeness import is_auxiliary, is_incomplete
-from halo_forge.answers.extract.linking import has_several_files, link
+from halo_forge.answers.extract.linking import has_several_files, link, without_unused_imports
 from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE
 from halo_forge.answers.extract.top_level import Kind, TopLevel
 from halo_forge.answers.requested_part import Request
@@ -86,8 +86,10 @@ def choose(blocks: list[Block], expected: ExpectedProgram, worst: Fit, own_files
         pieces = _tested_program(codes, expected)
     else:
         pieces = _untested_program(codes, expected.request)
-    is_one_block = len(pieces) == 1 and pieces[0].code in codes and not has_several_files(pieces[0].code)
-    return pieces[0].code.text if is_one_block else link(pieces, own_files)
+
+    if any(piece.code not in codes for piece in pieces):  # some code was replaced or left out
+        return without_unused_imports(link(pieces, own_files), language)
+    return link(pieces, own_files) if len(pieces) > 1 or has_several_files(pieces[0].code) else pieces[0].code.text
 
 
 def _tested_program(codes: list[Code], expected: ExpectedProgram) -> list[TopLevel]:
@@ -129,7 +131,7 @@ def _untested_program(codes: list[Code], request: Request) -> list[TopLevel]:
     if not largest.definitions and not largest.code.is_script:  # loose statements can't be compiled
         whole = [block for block in candidates if block.definitions and is_large_enough(block, largest)]
         largest = max(whole, key=lambda block: block.size, default=largest)
-    chosen = _last_version(largest, candidates)
+    chosen = _corrected_by(_last_version(largest, candidates), candidates)
 
     # After a whole program, further code is only a suggestion.
     further = [] if chosen.has_main else [block for block in candidates if _may_extend(block, request)]
@@ -139,7 +141,7 @@ def _untested_program(codes: list[Code], request: Request) -> list[TopLevel]:
 def _is_example(block: TopLevel, blocks: list[TopLevel], request: Request) -> bool:
     """Whether a block only shows or tests how to use what another block defines."""
     others = [other for other in blocks if other is not block and other.definitions]
-    if not any(block.needs & (other.definitions | other.code.defined) for other in others):
+    if not block.size or not any(block.needs & (other.definitions | other.code.defined) for other in others):
         return False
     if block.has_only_main:
         is_loose_method = block.code.language.info.needs_class and not any(part.is_type for part in block.parts)
@@ -169,6 +171,16 @@ def _last_version(largest: TopLevel, blocks: list[TopLevel]) -> TopLevel:
         if is_version and not is_incomplete(block.code, None, (earlier.code for earlier in blocks[:index])):
             return block
     return largest
+
+
+def _corrected_by(block: TopLevel, blocks: list[TopLevel]) -> TopLevel:
+    """The earlier block of which `block` only has a new version of some functions, or else `block` itself."""
+    for earlier in reversed(blocks[: blocks.index(block)]):
+        lacks_imports = earlier.has(Kind.IMPORT) and not block.has(Kind.IMPORT)
+        has_more = earlier.has_main or lacks_imports
+        if has_more and not block.has_main and block.definitions & earlier.code.defined:
+            return earlier
+    return block
 
 
 def _fit(block: Block, language: Language) -> Fit:

@@ -36,7 +36,7 @@ _VARIABLES = re.compile(
 )
 # All places that bind names: assignments, loops, parameters.
 _BINDS = re.compile(
-    r"(?:^|[;:{,])[ \t]*+([\w$*][\w$*, \t]*+)(?::[^=\n,]*+)?=(?![=>])"  # a, b =
+    r"(?:^|[;:{,])[ \t]*+([\w$*][\w$*, \t]{0,200}+)(?::[^=\n,]{0,200}+)?=(?![=>])"  # a, b =
     r"|\(([^()\n]*+)\)[ \t]*+(?:=(?!=)|[^()=\n]*+=>)|\b([\w$]++)[ \t]*+(?::=|=>)"  # `(a, b) =`, `a :=`, `a =>`
     r"|\bfor\b((?:(?!\b(?:in|of|for)\b)[^\n:;=])*+)"  # for a, b
     r"|\b(?:def|function|catch)\b[^(\n]*+\(([^)]*+)|\b(?:lambda|global|nonlocal)\b([^:\n]*+)"  # `def f(a)`, `lambda a`

@@ -49,7 +49,8 @@ def is_incomplete(code: Code, name: str | None, earlier: Iterable[Code]) -> bool
         is_cut = not code.closed or code.lines[-1][0].isspace()  # it ends with an indented line, inside the braces
     else:  # without braces, an unclosed fence is the only sign
         is_cut = not code.closed and code.language.info.syntax is not Syntax.BRACES
-    has_no_body = not code.is_script and "}" not in code.masked  # such as a prototype alone
+    needs_braces = not code.is_script or code.masked.lstrip().startswith("function ")
+    has_no_body = needs_braces and "}" not in code.masked  # such as a prototype alone
     if is_cut or _OMISSION.search(code.text) or has_no_body:
         return True
     if name and re.search(_EMPTY_FUNCTION.format(re.escape(name)), code.masked):

@@ -17,8 +17,10 @@ from halo_forge.answers.extract.top_level import Kind, Part, TopLevel
 from halo_forge.types.languages import Language
 
 _LOCAL_INCLUDE = re.compile(r'^[ \t]*+#[ \t]*+include[ \t]*+"(?:[^"\n]*/)?([^"/\n]+)".*\n?', re.M)
+_HEADER_TITLE = re.compile(r"^/[/*][^\w\n]*+(?i:file: *+)?([\w-]++\.h(?:pp)?)[^\w\n]*+$", re.M)  # "// stack.h"
 _PACKAGE = re.compile(r"^[ \t]*+package[ \t]++([\w.]++)[ \t;]*+", re.M)
 _PUBLIC = re.compile(r"^public\s+(?=(?:(?:final|abstract|sealed)\s+)*(?:class|interface|enum|record)\b)", re.M)
+_STATIC_IMPORT = re.compile(r"import static ([\w.]+)\.(\w+)\.(\w+);")
 _GO_IMPORT = re.compile(r'(?:(?<![\w.])(?!import\b)([\w.]++)[ \t]++)?"(?:[^"\n]*?/)?([\w.-]++)(?:/v\d++)?"')
 _IMPORTED_ITEM = re.compile(r"(?<=[{,])[^{},]*?([\w$]++)\s*+(?:,|(?=\}))")  # "Read," in "use std::io::{Read, Write};"
 _PHP_FILE_START = re.compile(r"\A\s*+<\?php\b|^declare ?\(strict_types ?= ?1\);|^namespace [\w\\]++;", re.M)
@@ -32,8 +34,20 @@ def link(pieces: Sequence[TopLevel], own_files: Collection[str]) -> str:
 
 
 def has_several_files(code: Code) -> bool:
-    """Whether one block shows several Java files, each of which has a public class."""
-    return code.language is Language.JAVA and len(_PUBLIC.findall(code.masked)) > 1
+    """Whether one block shows several files: two public classes of Java, or a header of C and its include."""
+    if code.language is Language.JAVA:
+        return len(_PUBLIC.findall(code.masked)) > 1
+    included = set(_LOCAL_INCLUDE.findall(code.text)) if _LINKERS.get(code.language) is _link_c else set()
+    return bool(included and included.intersection(_HEADER_TITLE.findall(code.text)))
+
+
+def without_unused_imports(source: str, language: Language) -> str:
+    """A linked source without the imports that only dropped code has used. In Go they would be errors."""
+    if language is not Language.GO:
+        return source
+    used = {"_", ".", *re.findall(r"(?<![\w.])(\w++)\.", Code(source, language).masked)}
+    line = re.compile(rf"^import {_GO_IMPORT.pattern}\n", re.M)
+    return line.sub(lambda spec: spec[0] if (spec[1] or spec[2]) in used or "." in spec[0] else "", source)
 
 
 def _in_order_of_use(pieces: Sequence[TopLevel]) -> Iterator[Part]:
@@ -82,6 +96,11 @@ def _link_python(parts: Sequence[Part], own_files: Collection[str]) -> str:
     return _text([part for part in parts if not imports_own_file(part)])
 
 
+def _link_bash(parts: Sequence[Part], own_files: Collection[str]) -> str:
+    sourced = re.compile(r'^(?:source|\.) (?:.*[/"])?([\w-]++\.sh)"?\n', re.M)
+    return sourced.sub(lambda line: "" if line[1] in own_files else line[0], _text(parts))
+
+
 def _link_c(parts: Sequence[Part], own_files: Collection[str]) -> str:
     own_names = {name.lower().replace("_", "") for name in _own_names(parts)}
 
@@ -98,7 +117,15 @@ def _link_java(parts: Sequence[Part], _own_files: Collection[str]) -> str:
     own_packages = set(_PACKAGE.findall(_text(imports)))
     lines = [line[0] for part in imports for line in re.finditer(r"\bimport [^;]++;", part.code.masked)]
     kept = [line for line in dict.fromkeys(lines) if line.split()[-1].rpartition(".")[0] not in own_packages]
-    return "\n".join([*kept, _PUBLIC.sub("", _with_methods_in_class(others))])
+    body = _PUBLIC.sub("", _with_methods_in_class(others))
+
+    # Nothing can be imported from the default package, so the calls of such methods name their class.
+    for static in filter(None, map(_STATIC_IMPORT.fullmatch, list(kept))):
+        package, owner, method = static.groups()
+        if package in own_packages:
+            kept.remove(static[0])
+            body = re.sub(rf"((?:[^\w\s.>\]]|\breturn)\s*+){method}\(", rf"\1{owner}.{method}(", body)
+    return "\n".join([*kept, body])
 
 
 def _link_csharp(parts: Sequence[Part], _own_files: Collection[str]) -> str:
@@ -134,10 +161,8 @@ def _link_go(parts: Sequence[Part], _own_files: Collection[str]) -> str:
         return selector[2] if selector[1] in packages and selector[2] in own_names else selector[0]
 
     body = re.sub(r"(?<![\w.])(\w++)\.(\w++)", unqualified, _text(others))
-    # An unused import is an error, and the code that used it may have been replaced.
-    used = {"_", ".", *re.findall(r"(?<![\w.])(\w++)\.", Code(body, Language.GO).masked)}
     specs = [spec for spec in _GO_IMPORT.finditer(_text(imports)) if not ("/" in spec[0] and spec[2] in packages)]
-    lines = [f"import {spec[0]}" for spec in specs if (spec[1] or spec[2]) in used or "." in spec[0]]
+    lines = [f"import {spec[0]}" for spec in specs]
     clause = [f"package {'main' if 'main' in packages else packages[0]}"] if packages else []
     return "\n".join([*clause, *dict.fromkeys(lines), body])
 
@@ -191,6 +216,7 @@ def _with_names_imported_once(parts: Sequence[Part]) -> str:
 
 _LINKERS: dict[Language, Callable[[Sequence[Part], Collection[str]], str]] = {
     Language.PYTHON: _link_python,
+    Language.BASH: _link_bash,
     Language.C: _link_c,
     Language.CPP: _link_c,
     Language.JAVA: _link_java,
