@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from halo_forge.training.exporting.spec import DataExport
     from halo_forge.training.result import TrainingResult
     from halo_forge.types.plan import DryRun
+    from halo_forge.types.rows import ProblemRow
     from halo_forge.version import __version__ as __version__
 
 __all__ = [
@@ -47,6 +48,7 @@ __all__ = [
     "Judge",
     "JudgeError",
     "Leaderboard",
+    "ProblemRow",
     "RepositorySet",
     "Result",
     "TrainingResult",
@@ -75,6 +77,7 @@ _MODULES = {
     "Judge": "judge",
     "JudgeError": "errors",
     "Leaderboard": "comparison",
+    "ProblemRow": "types.rows",
     "RepositorySet": "data.from_repo.spec",
     "Result": "results.schema",
     "TrainingResult": "training.result",

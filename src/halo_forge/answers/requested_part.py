@@ -1,6 +1,7 @@
 """Decides whether an answer to a prompt without tests may lack ``main``.
 
-Only prose can tell, so a doubt is decided for the answer: it needs ``main`` only if a program is clearly requested.
+Without the key ``needs_main``, only prose can tell. A doubt is then decided for the answer: it needs ``main`` only if a
+program is clearly requested.
 """
 
 from __future__ import annotations
@@ -56,6 +57,8 @@ def request_of(problem: Problem) -> Request | None:
     prompt = problem.prompt
     if problem.test_style is not TestStyle.COMPILE:
         return None
+    if problem.needs_main is not None:
+        return Request.PROGRAM if problem.needs_main else Request.PART
     if problem.prompt_starts_program:
         return Request.PART if prompt.rstrip().endswith("{") else Request.PROGRAM
     if _DECLINES_MAIN.search(prompt):

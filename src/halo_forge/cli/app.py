@@ -152,7 +152,10 @@ def run() -> int:
     except TooFewProblems as error:
         return _fail(str(error), UNDECIDED)
     except UserError as error:
-        return _fail(str(error), USER_ERROR_STATUS)
+        status = _fail(str(error), USER_ERROR_STATUS)
+        for text in getattr(error, "__notes__", ()):  # code to copy, which must keep its lines
+            typer.echo(text, err=True)
+        return status
     except (Cancelled, typer.Abort, KeyboardInterrupt):
         return STOPPED
     except HaloForgeError as error:

@@ -46,8 +46,14 @@ def output_option(metavar: str, help_text: str, default: str | None = None) -> A
 # Options that a command may use without inheriting their group, or with a different default.
 
 PROMPTS = set_option(
-    "--prompts", "-p", help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), or a file."
+    "--prompts",
+    "-p",
+    help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), a file, or a loader.py.",
 )
+KeyOption = Annotated[
+    list[str] | None,
+    Option(metavar="FIELD=KEY", help="Which key of your file has a field, such as tests=test_code; repeatable."),
+]
 Metrics = Annotated[
     str | None,
     Option(metavar="M,M,…", help="Also report pass^K (all of K samples pass) or g-pass@K_TAU (a share TAU passes)."),
@@ -139,10 +145,7 @@ class ProblemOptions(Options):
     HEADING = "Problems"
 
     prompts: Annotated[str | None, PROMPTS] = None
-    key: Annotated[
-        list[str] | None,
-        Option(metavar="FIELD=KEY", help="Which key of your file has a field, such as tests=test_code; repeatable."),
-    ] = None
+    key: KeyOption = None
     limit: Annotated[int | None, Option(metavar="N", help="Only the first N problems.")] = None
     only: Annotated[
         str | None, path_option(metavar="FILE", help="Only the problems whose ids are in this file, one on each line.")

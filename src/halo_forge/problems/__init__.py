@@ -6,7 +6,7 @@ A name takes precedence over a file of the same name; write ``./demo`` for the f
 so users of a `ProblemSet` need not repeat it.
 
 Most modules of this package read one data set or format, and `halo_forge.problems.samples` reads existing samples.
-Nothing here judges code or runs code from a data set.
+Nothing here judges code. The only code that is run is a loader whose path the caller gives (`loaders`).
 """
 
 from __future__ import annotations

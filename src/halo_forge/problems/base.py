@@ -63,6 +63,7 @@ class ProblemSet:
         has_ambiguous_ids: whether a record that was not chosen has a problem's id, so that the id alone may mean it.
         edits: what the user has changed in each task, by id; see `halo_forge.problems.task_edits`.
         unedited: if there is a file of edits, the former hash of each chosen problem, in order. Dropped ones count.
+        unread_keys: every key of the converted records that was not read.
     """
 
     name: str
@@ -84,6 +85,7 @@ class ProblemSet:
     has_ambiguous_ids: bool = False
     edits: Mapping[str, list[str]] = field(default_factory=dict)
     unedited: Mapping[str, str] = field(default_factory=dict)
+    unread_keys: tuple[str, ...] = ()
 
     @property
     def hash(self) -> str:
@@ -207,6 +209,9 @@ class Format:
         repeats_ids: whether an id that is used again gets the record's number appended, instead of being refused.
         reading: the keys of a record's parts, if they do not follow from `keys`.
         id_of: the id that a record's problem will have. With it, a large file's other records are not converted.
+        unread_keys: those of the `read_keys` that are listed as unread after all, though they get no caveat.
+        is_published: whether only ``data check`` lists the `unread_keys`, because the user has not written them.
+        is_exact: whether a record leaves nothing open, so that there is no reading to warn about.
     """
 
     keys: frozenset[str]
@@ -225,6 +230,9 @@ class Format:
     repeats_ids: bool = False
     reading: Callable[[JSONObject], Reading] | None = None
     id_of: Callable[[Record], str] | None = None
+    unread_keys: Callable[[JSONObject], Set[str]] = lambda data: frozenset()
+    is_published: bool = False
+    is_exact: bool = False
 
 
 class UnreadableRows(ProblemFileError):
@@ -332,7 +340,7 @@ class _SetBuilder:
         if (is_repeated or problem.id in self.places) and form.repeats_ids:
             problem = replace(problem, id=f"{problem.id}@{record.number}")
         if (other := self.places.get(problem.id)) is not None:
-            advice = "make it unique, or number the problems with --key id="
+            advice = "make it unique" if form.is_exact else "make it unique, or number the problems with --key id="
             raise self._source.invalid(f"the id {quote(problem.id)} is that of {other} too; {advice}", record)
         self.places[problem.id] = record.place
         self.problems[position] = self._spill.store(problem) if spills else problem
@@ -380,6 +388,7 @@ class _SetBuilder:
             order=() if self.records == len(problems) else tuple(order),
             is_read_whole=self.is_read_whole,
             dates=self._dates,
+            unread_keys=tuple(sorted({key for collector in self._findings.values() for key in collector.unread_keys})),
             has_ambiguous_ids=not set(map(hash, self.places)).isdisjoint(self._skipped_ids),
         )
 

@@ -34,7 +34,12 @@ class CheckerRecord(ClosedRecord):
     args: list[Characters] | None = None
 
 
-CheckerKey = Annotated[CheckerRecord, BeforeValidator(lambda key: {"source": key} if isinstance(key, str) else key)]
+CheckerKey = Annotated[
+    CheckerRecord,
+    BeforeValidator(
+        lambda key: {"source": key} if isinstance(key, str) else key, json_schema_input_type=str | CheckerRecord
+    ),
+]
 
 
 def read_checker(key: str, fields: CheckerRecord) -> Checker:

@@ -61,9 +61,11 @@ def whole_number(value: object) -> object:
 
 Identifier = Annotated[str, AfterValidator(_identifier)]
 EntryPoint = Annotated[str, AfterValidator(_entry_point)]
-TaskId = Annotated[Label, BeforeValidator(lambda value: number_as_text(whole_number(value)))]  # often a number
+TaskId = Annotated[
+    Label, BeforeValidator(lambda value: number_as_text(whole_number(value)), json_schema_input_type=str | int)
+]
 # A program's input or output. Integers are converted to text. Floats are refused, because 2.50 would become 2.5.
-Printed = Annotated[str, BeforeValidator(number_as_text)]
+Printed = Annotated[str, BeforeValidator(number_as_text, json_schema_input_type=str | int)]
 
 # pydantic's error type -> our message. {kind} describes the invalid value; other placeholders are pydantic's context.
 MESSAGES: Mapping[str, str] = {

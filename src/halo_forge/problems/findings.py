@@ -108,17 +108,21 @@ class FindingCollector:
         self._form = form
         self._known = form.keys | form.remarks.keys()
         self._suggestions: dict[str, str | None] = {}
-        self._ignored_keys: set[str] = set()
+        self.unread_keys: set[str] = set()
         self._keys_with_remarks: set[str] = set()
         self._ids_by_finding: defaultdict[FileFinding, set[str]] = defaultdict(set)
 
     def add(self, record: Record, problem: Problem) -> None:
         """Record the findings and ignored keys of one record, given the problem that was made from it."""
+        if self._form.is_exact:
+            return
+
         data = record.data
+        self.unread_keys |= self._form.unread_keys(data) - self._named_keys
         self._keys_with_remarks.update(key for key in self._form.remarks if data.get(key))
         others = data.keys() - self._known - self._named_keys
         for key in others - self._form.renamed(data).keys() - self._form.read_keys(data):
-            self._ignored_keys.add(key)
+            self.unread_keys.add(key)
             if data[key] not in (None, "", [], {}) and (finding := self._check_key(key, record, problem)) is not None:
                 self._ids_by_finding[finding].add(problem.id)
         if _may_need_a_harness(problem):
@@ -182,12 +186,15 @@ class FindingCollector:
     def notes(self) -> tuple[str, ...]:
         """Notes for the user: the format's remarks that apply, and the keys that are not read, with suggestions."""
         remarks = tuple(remark for key, remark in self._form.remarks.items() if key in self._keys_with_remarks)
+        if self._form.is_published:
+            return remarks
+
         listed = [
             quote(key) + ("" if (similar := self.similar(key)) is None else f" (did you mean {quote(similar)}?)")
-            for key in sorted(self._ignored_keys)[:MAX_LISTED_KEYS]
+            for key in sorted(self.unread_keys)[:MAX_LISTED_KEYS]
         ]
-        if len(self._ignored_keys) > MAX_LISTED_KEYS:
-            listed.append(f"and {len(self._ignored_keys) - MAX_LISTED_KEYS} more")
+        if len(self.unread_keys) > MAX_LISTED_KEYS:
+            listed.append(f"and {len(self.unread_keys) - MAX_LISTED_KEYS} more")
         return (*remarks, f"keys that are not read: {', '.join(listed)}") if listed else remarks
 
 

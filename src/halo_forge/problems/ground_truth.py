@@ -28,7 +28,7 @@ from halo_forge.verifiers.python.harness import with_harness
 from halo_forge.verifiers.readings import may_take_other_language
 
 _FORMAT_MARKER = {"format": "halo-forge"}
-_FLAGS = ("any_language", "limit_per_test")  # `Problem` fields that have no key in the JSONL format
+_FLAGS = ("any_language", "limit_per_test", "function_is_guessed")  # fields that have no key in the JSONL format
 _SAME_FIELDS = ("language", "cases", "comparison", "tests", "framework", "entry_point", "custom", "preamble", *_FLAGS)
 
 
@@ -54,6 +54,7 @@ def problem_of_keys(keys: JSONObject, record: Record, source: Source) -> Problem
     return replace(
         problem,
         any_language=keys.get("any_language") is True,
+        function_is_guessed=keys.get("function_is_guessed") is True,
         limit_per_test=keys.get("limit_per_test") is True,
         language_is_inferred=problem.language_is_inferred or keys.get("language_is_inferred") is True,
     )

@@ -10,6 +10,7 @@ texts are truncated, and only the first cases are kept. That copy therefore cann
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -83,10 +84,13 @@ ID_KEYS = ("task_id", "problem_id", "question_id")  # what other tools call the 
 _QUESTION_KEYS = ("question", "problem", "problem_statement", "instruction")
 _SAMPLE_KEYS = {"id", *ID_KEYS, "solution", "completion"}  # a record with only these keys belongs in a file of samples
 _PYTHON_KEYS = ("framework", "preamble", "in_process")
+_OF_OTHER_PROJECTS = Language.BASH  # a project in a language without a verifier needs only the shell for its commands
+_PATH = re.compile(r"[\w./\\-]{1,300}\.\w+(?:::\w+)*")
 # A problem has at most one of these.
 TEST_KEYS = ("tests", "cases", "expected_output", "command", "project", "repo_function", "repo_commit")
 
 Choice = TypeVar("Choice", bound=StrEnum)
+Tolerance = Annotated[float, Field(ge=0, allow_inf_nan=False)]
 Stop = Annotated[Characters, Field(min_length=1)]  # whitespace alone is allowed, such as a newline
 
 
@@ -110,7 +114,7 @@ class ProblemRecord(StrictRecord):
     stdin: Printed | None = None
     cases: Annotated[list[CaseRecord], Field(min_length=1)] | None = None
     comparison: Label | None = None
-    tolerance: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = None
+    tolerance: Tolerance | None = None
     case_sensitive: bool | None = None
     checker: CheckerKey | None = None
     interactor: CheckerKey | None = None
@@ -119,6 +123,7 @@ class ProblemRecord(StrictRecord):
     entry_point: EntryPoint | None = None
     preamble: Code | None = None
     in_process: bool | None = None
+    needs_main: bool | None = None
     command: Text | None = None
     files: dict[str, Characters] | None = None
     project: ProjectRecord | None = None
@@ -150,9 +155,9 @@ def to_problem(record: Record, source: Source) -> Problem:
     fields = checked(GapAtStartRecord if starts_with_gap else ProblemRecord, record, source)
     with convert_errors(ValueError, to=source.error, prefix=source.at(record)):
         if (cases := _open_cases(fields, record)) is None:
-            return _problem_of(fields, record, source)
+            return problem_of_fields(fields, record, source)
         with convert_errors(Unreadable, to=lambda why: ValueError(f"the cases {why}")):
-            return problem_of(cases, lambda form: _in_form(form, fields, record, source))
+            return problem_of(cases, lambda form: in_form(form, fields, record, source))
 
 
 def _open_cases(fields: ProblemRecord, record: Record) -> Cases | None:
@@ -176,15 +181,16 @@ def _open_cases(fields: ProblemRecord, record: Record) -> Cases | None:
     )
 
 
-def _in_form(form: Form, fields: ProblemRecord, record: Record, source: Source) -> Problem:
+def in_form(form: Form, fields: ProblemRecord, record: Record, source: Source) -> Problem:
+    """The problem of a record whose cases run in this `form`."""
     if form.calls is None and not form.statements:
         update: JSONObject = dict.fromkeys(("entry_point", "framework", "in_process"))
         if fields.language is None and fields.preamble is not None:
             update["language"] = Language.PYTHON.value
-        return _problem_of(fields.model_copy(update=update), record, source)
+        return problem_of_fields(fields.model_copy(update=update), record, source)
 
     tests = "\n".join(form.statements) + "\n" if form.calls is None else str(form.calls)
-    problem = _problem_of(
+    problem = problem_of_fields(
         fields.model_copy(update={"cases": None, "tests": tests, "language": "python"}), record, source
     )
     if form.calls is None:
@@ -193,7 +199,7 @@ def _in_form(form: Form, fields: ProblemRecord, record: Record, source: Source) 
     return replace(problem, calls=form.calls, entry_point=None, preamble=preamble, limit_per_test=True)
 
 
-def _problem_of(fields: ProblemRecord, record: Record, source: Source) -> Problem:
+def problem_of_fields(fields: ProblemRecord, record: Record, source: Source) -> Problem:
     """Combine the fields of a record. Raises ValueError, with a message for the user, if they make no problem."""
     known_language = _language(fields, record)
     language = known_language or _likely_language(fields)
@@ -228,6 +234,7 @@ def _problem_of(fields: ProblemRecord, record: Record, source: Source) -> Proble
         limits=LimitOverrides(fields.time_limit, fields.memory_limit, fields.process_limit),
         stop=tuple(fields.stop or ()),
         sampling=SamplingOverrides(fields.temperature, fields.top_p, fields.max_tokens, fields.system_prompt),
+        needs_main=fields.needs_main,
         concept=fields.concept,
         checker=checker,
         interactor=interactor,
@@ -248,15 +255,15 @@ def _language(fields: ProblemRecord, record: Record) -> Language | None:
         extensions = (PurePosixPath(path).suffix.removeprefix(".") for path in fields.project.editable)
         headers_last = sorted(extensions, key=lambda extension: extension == "h")  # both C and C++ have headers
         languages = [NAMES[extension] for extension in headers_last if extension in NAMES]
-        if not languages:
-            raise ValueError("the extensions of 'project.editable' show no language; add 'language'")
-        return languages[0]
+        return languages[0] if languages else _OF_OTHER_PROJECTS
     if fields.language is None and (fields.tests is not None or fields.repo_function is not None):
         has_python_keys = any(getattr(fields, key) is not None for key in (*_PYTHON_KEYS, "repo_function"))
         return Language.PYTHON if has_python_keys or language_of_tests(str(fields.tests), fields.prompt)[1] else None
     if fields.language is None:
         return language_of_code(fields.prompt, record.data)
     language = NAMES.get(fields.language.strip().lower())
+    if language is None and fields.project is not None:
+        return _OF_OTHER_PROJECTS
     if language is None:
         suggestion = closest(fields.language, NAMES)
         advice = "use" if suggestion is None else f"did you mean {quote(suggestion)}? Use"
@@ -285,6 +292,8 @@ def _find_contradiction(fields: ProblemRecord, language: Language) -> str | None
     test_keys = [key for key in TEST_KEYS if getattr(fields, key) is not None]
     if len(test_keys) > 1:
         return f"both {test_keys[0]!r} and {test_keys[1]!r}; keep the one that is to decide"
+    if fields.tests is not None and _PATH.fullmatch(fields.tests):
+        return f"'tests' is the path {quote(fields.tests)}; give the text of that file, which a loader can read"
     if fields.project is not None and fields.prompt_is_code:
         return "both 'project' and 'prompt_is_code'; write the task in words, and put the code into the project's files"
     if fields.suffix is not None and (fields.project or fields.repo_function or fields.repo_commit):

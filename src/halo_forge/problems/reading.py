@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from halo_forge.errors import pluralise, quote
 from halo_forge.host import shell_quote
-from halo_forge.problems.keys import FIELDS, TEST_FIELDS, Keys, keys_of, likely_key
-from halo_forge.types import JSONObject, Problem, TestStyle
+from halo_forge.types import Problem, TestStyle
 
 REFERENCE_WORDS = "solution|^ref|gold|canonical|ground_?truth|^code$|^correct_code|^fixed_code"
 PROMPT_WORDS = "prompt|question|instruction|problem$|skeleton|descr|statement|task$|text"
-_WORDS = {"prompt": PROMPT_WORDS, "tests": "^tests?$|test|assert|check"}
 _STYLES = {
     TestStyle.COMPILE: "none, so answers are only compiled",
     TestStyle.OUTPUT: "standard input and output",
@@ -53,27 +50,3 @@ class Reading:
         if self.unread_reference is not None and not references:
             option = shell_quote(f"solution={self.unread_reference}")
             yield f"note: if {quote(self.unread_reference)} has the references, --key {option} checks them"
-
-
-def advice_on_keys(why: str, row: JSONObject, keys: Keys, *, has_tests: bool) -> str:
-    """The end of the refusal `why`: the keys that the file has, and an option to try."""
-    listed = f"the file has the keys {keys_of(row)}"
-    if "--key" in why:
-        return listed
-
-    invalid = re.search(r": (?:'|both '|unknown )(\w+)", why)
-    if invalid and invalid[1] in row.keys() & set(FIELDS) - {"prompt", *TEST_FIELDS}:
-        return f"{listed}; if {quote(invalid[1])} means something else, leave it out with --key {invalid[1]}="
-    if keys:  # the user knows the option, and the file better than we do
-        return f"{listed}; docs/reference/formats.md has the forms of --key"
-
-    missing = ["prompt"] if has_tests and "prompt" not in row else list(_WORDS)
-    examples = (shell_quote(f"{name}={_likely_path(row, _WORDS[name])}") for name in missing)
-    return f"{listed}; say what they mean, as in --key {' --key '.join(examples)}"
-
-
-def _likely_path(row: JSONObject, words: str) -> str:
-    if (key := likely_key(row, words)) is None:
-        return "KEY"
-    inner = likely_key(row[key][0], f"^prompt$|{words}|code") if isinstance(row[key][0], dict) else None
-    return key if inner is None else f"{key}.*.{inner}"

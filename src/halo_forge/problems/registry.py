@@ -1,7 +1,7 @@
 """Finds a problem set by its name, and detects the format of a file.
 
 `BUILT_IN` lists the built-in sets, and `halo_forge.problems.rows` lists the formats. A name is looked up in this order:
-built-in sets (including ``composed:N``), plug-ins, named benchmarks, files, and data sets of the Hugging Face hub.
+built-in sets (including ``composed:N``), plug-ins, loaders, named benchmarks, files, and data sets of the hub.
 The first object of a file determines its format. docs/reference/plugins.md describes the entry points of plug-ins.
 """
 
@@ -20,10 +20,12 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.files import Record, Source, is_of_a_run, open_file, read_records, stem
+from halo_forge._util.loader_names import is_loader, without_function
 from halo_forge.errors import ProblemFileError, UserError, convert_errors, quote, quote_path
 from halo_forge.problems import (
     composed,
     easy_go,
+    exact,
     exercism,
     folders,
     hub,
@@ -41,9 +43,10 @@ from halo_forge.problems.base import Format, ProblemSet, UnreadableRows, build_s
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.keys import NO_KEYS, Keys, keys_of, likely_key
+from halo_forge.problems.loaders import open_loader, starter_loader
 from halo_forge.problems.nested import unnested
 from halo_forge.problems.prepared import load_prepared
-from halo_forge.problems.reading import REFERENCE_WORDS, Reading, advice_on_keys
+from halo_forge.problems.reading import REFERENCE_WORDS, Reading
 from halo_forge.problems.selection import ALL, Selection
 from halo_forge.types import JSONObject, Problem
 
@@ -165,7 +168,19 @@ def _load(name_or_path: str, selection: Selection) -> ProblemSet:
         return swe_bench.load(name, selection)
     if (plugin_set := _plugin_set(name_or_path)) is not None:
         return plugin_set.selected(selection)
+    if is_loader(name_or_path):
+        return _run_loader(name_or_path, selection)
     return _load_from_hub(name_or_path, selection) or _read_file(name_or_path, selection)
+
+
+def _run_loader(name: str, selection: Selection) -> ProblemSet:
+    """Like a built-in set, a loader ignores ``--key``, which may be meant for the samples or for another set."""
+    file = without_function(name)
+    title = set_name(Path(file).stem + name.removeprefix(file))
+    with open_loader(name) as (records, source):
+        first = next(records)
+        problems = build_set(title, name, itertools.chain([first], records), exact.FORMAT, source, selection)
+    return replace(problems, reading=_reading(first.data, exact.FORMAT, NO_KEYS))
 
 
 def load_rows(given: Sequence[Mapping[str, Any]], selection: Selection = ALL) -> ProblemSet:
@@ -295,7 +310,9 @@ def _build(
     def refusal(why: str) -> ProblemFileError:
         if first.data.keys() <= form.keys:
             return ProblemFileError(why)
-        return ProblemFileError(f"{why}; {advice_on_keys(why, first.data, keys, has_tests=rows.has_tests(row))}")
+        error = ProblemFileError(f"{why}; the file has the keys {keys_of(first.data)}")
+        error.add_note(starter_loader(origin))
+        return error
 
     with convert_errors(UnreadableRows, to=refusal):
         problems = build_set(set_name(name), origin, records, form, source, selection)

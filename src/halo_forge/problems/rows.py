@@ -64,9 +64,11 @@ def _has_other_cases(row: JSONObject) -> bool:
     """Whether ``cases`` are for a function, or have other keys than those of a program's input and output."""
     cases = row["cases"]
     if isinstance(cases, str):  # in a spreadsheet
-        return re.search(r'"args"\s*:', cases) is not None and '"stdin"' not in cases
+        return re.search(r'"(?:kw)?args"\s*:', cases) is not None and '"stdin"' not in cases
     first = cases[0] if isinstance(cases, list) and cases and isinstance(cases[0], dict) else {}
     first = with_operations_as_input(first)
+    if "kwargs" in first:
+        return True
     if "args" in first:  # beside an input, they are a command line, which our own format refuses
         return first.keys().isdisjoint(("stdin", "input"))
     if isinstance(first.get("input"), list | dict) or ("expected" in first and holds_tests(cases)):
@@ -98,7 +100,7 @@ def _may_be_tests(key: str, value: Any) -> bool:
 
 def _data_set_format(shape: Shape) -> Format:
     def read_keys(row: JSONObject) -> set[str]:
-        """The keys that need no "unread key" note. Data sets have many irrelevant columns, so only tests get one."""
+        """The keys that need no "unread key" caveat. Data sets have many irrelevant columns, so only tests get one."""
         used = {path.partition(".")[0] for path in convert.tests_of(row, shape)} | set(jsonl.TEST_KEYS)
         unread = (key for key in row.keys() - used if _may_be_tests(key, row[key]))
         # The empty path in `used` means that the row itself holds the tests.
@@ -120,6 +122,8 @@ def _data_set_format(shape: Shape) -> Format:
         remarks=shape.remarks,
         odd_numbers=True,  # accept NaN and Infinity
         read_keys=read_keys,
+        unread_keys=partial(convert.unread_keys, shape=shape),
+        is_published=shape is not DEFAULT_SHAPE,
         without_tests=lambda record: None if convert.tests_of(record.data, shape) else convert.id_of(record, shape),
         repeats_ids=True,
         reading=reading,

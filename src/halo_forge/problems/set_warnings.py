@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from operator import attrgetter
 
 from halo_forge._util.facts import remembered
 from halo_forge.errors import first_few, pluralise
@@ -27,8 +26,10 @@ def has_idle_test(problem: Problem) -> bool:
     return problem.language is Language.PYTHON and problem.calls is None and has_vacuous_test(problem.tests or "")
 
 
-def _may_call_other_language(problem: Problem) -> bool:
-    return any(other.fault is not None for other in problem.other_readings)
+def _may_be_calls(problem: Problem) -> bool:
+    if problem.solution is not None or not any(other.tests for other in problem.other_readings):
+        return False
+    return any(case.stdin and not case.stdin.endswith("\n") for case in problem.cases)
 
 
 def _has_doubtful_language(problem: Problem) -> bool:
@@ -47,13 +48,9 @@ _CHECKS: dict[Callable[[Problem], bool], tuple[str, str]] = {
         "the prompt names only another language than the one that is assumed",
         "state it with --key language=NAME",
     ),
-    attrgetter("function_is_guessed"): (
-        "the prompt shows several functions, and the tests may call the wrong one",
-        "name the right one with --key entry_point=KEY",
-    ),
-    _may_call_other_language: (
-        "the row shows a function, but only Python's can be called, so an answer that reads no input gets no verdict",
-        "if the cases are standard input, add --key cases.stdin=input",
+    _may_be_calls: (
+        "the prompt mentions a function, but the cases are read as standard input",
+        "name the function with --key entry_point=KEY, or confirm the reading with --key cases.stdin=input",
     ),
     partial(_may_have_habits, are_accepted=True): (
         'a result such as [2], or a key such as "101", may stand for a number, so answers pass with either meaning',
@@ -87,7 +84,11 @@ def stub_to_try(problem: Problem) -> str:
     tests = problem.tests
     if tests.startswith(OWN_SUITE_START) or (_COMPARES.search(tests) and not re.search(r"\bexcept\b", tests)):
         return ""
+    return python_stub(problem)
 
+
+def python_stub(problem: Problem) -> str:
+    """Functions that do nothing, with the names that the tests use; empty if those are unknown."""
     names = (name.rpartition(".") for name in tested_names(problem))
     parts = ((f"class {owner}:\n    " if owner else "", name) for owner, _, name in names)
     return "".join(f"{start}def {name}(*args, **kwargs): return None\n" for start, name in parts)

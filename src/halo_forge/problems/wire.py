@@ -27,14 +27,14 @@ def to_wire(problem: Problem) -> JSONObject:
     commit = None if project.commit is None else replace(project.commit, earlier_tests=Tree())
     fields = asdict(replace(with_harness(problem), project=replace(project, tree=Tree(), commit=commit)))
     instance = fields.pop("instance")
-    for name in ("own_work", "suffix", "in_process", "calls"):
+    for name in ("own_work", "suffix", "in_process", "calls", "needs_main"):
         if fields[name] is None:
             del fields[name]
     fields["language_is_inferred"] = may_take_other_language(problem)
-    for name in ("for_training", "other_readings", "language_is_inferred", "has_fixed_standard"):
+    for name in ("for_training", "other_readings", "language_is_inferred", "has_fixed_standard", "function_is_guessed"):
         if not fields[name]:
             del fields[name]
-    for name in ("metadata", "group", "shared_characters", "prompt_tokens", "function_is_guessed"):
+    for name in ("metadata", "group", "shared_characters", "prompt_tokens"):
         del fields[name]  # no verdict depends on them
     fields["prompt_is_code"] |= fields.pop("prompt_seems_code")  # a judge treats them alike
     if not problem.is_tree:

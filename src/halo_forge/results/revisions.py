@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
+from halo_forge._util.loader_names import without_function
 from halo_forge._util.privacy import with_home
 from halo_forge.errors import option_of
 from halo_forge.host import shell_join
@@ -126,7 +127,7 @@ def _prompts_argument(result: Result, compared: Sequence[Result]) -> str:
         if (recorded := other.run_record.prompts) is not None and _hashes(result) <= _hashes(other):
             prompts = with_home(recorded)
             is_name = is_known_set(prompts) or other.run_record.problems.revision  # only a download has a revision
-            if is_name or os.path.exists(prompts):  # the run may have had another working directory
+            if is_name or os.path.exists(without_function(prompts)):  # the run may have had another working directory
                 return prompts
     return "SET"
 

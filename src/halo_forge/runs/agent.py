@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterator
 from dataclasses import replace
 
+from halo_forge._util.loader_names import without_function
 from halo_forge.errors import UserError
 from halo_forge.problems.registry import SET_FILE
 from halo_forge.runs.spec import RunSpec
@@ -29,7 +30,8 @@ def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
     program = read_program(str(spec.agent_program))
     output = "results" if spec.output in (None, "-") else spec.output
     # The file of a set's folder may be a link to another place.
-    problem_files = [spec.prompts, os.path.join(spec.prompts, SET_FILE)] if isinstance(spec.prompts, str) else []
+    path = without_function(spec.prompts) if isinstance(spec.prompts, str) else None
+    problem_files = [] if path is None else [path, os.path.join(path, SET_FILE)]
     installation = find_installation(program, [*filter(os.path.exists, problem_files), str(output)])
     max_steps = DEFAULT_MAX_STEPS if spec.max_steps is None else spec.max_steps
     settings = AgentSettings(

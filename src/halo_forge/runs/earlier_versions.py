@@ -36,10 +36,11 @@ from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.store.migrations import FIRST_FORMAT
 from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord
 from halo_forge.store.resume import peek
-from halo_forge.types import Language, Problem
+from halo_forge.types import Language, Problem, TestStyle
 
 _VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
 _JUDGE_OF_1_5 = 15
+_JUDGE_OF_1_6 = 18
 _GO_TEST_SETUP = re.compile(r"\Apackage main\s+import \([^)]*\)\n")
 # Ollama was recorded as "unknown" if its model came from another registry, so both labels are ignored.
 _IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
@@ -116,6 +117,7 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
         called = set()
 
     corrected += tuple(problem for problem in same if _was_stricter(problem, before.judged.get(problem.id)))
+    corrected += _with_changed_readings(files, [p for p in same if p.id not in judged and p not in corrected], before)
     if not (corrected or judged or called):
         return None
 
@@ -126,8 +128,23 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
     return EarlierProblems(migrated, renamed={}, are_corrected=bool(corrected))
 
 
+def _with_changed_readings(files: RunFiles, same: list[Problem], before: ProblemsRecord) -> tuple[Problem, ...]:
+    """Version 1.6 had other readings of cases outside Python, and of those whose function only prose names."""
+    oldest = next(intact_lines(files.samples, decode_judged), None)
+    if oldest is not None and oldest.judge_revision > _JUDGE_OF_1_6:
+        return ()
+
+    affected = (
+        p for p in same if p.other_readings or (p.test_style is TestStyle.OUTPUT and p.language is not Language.PYTHON)
+    )
+    return tuple(p for p in affected if before.judged.get(p.id) not in (None, verdict_digest(p)))
+
+
 def _earlier_hashes(problem: Problem) -> Iterator[str]:
     yield _as_read_earlier(problem).hash
+    if (calls := problem.calls) is not None:  # version 1.6 ignored the kwargs and the tolerance of a case
+        plain = tuple(replace(call, keywords="", tolerance=None) for call in calls.cases)
+        yield replace(problem, calls=replace(calls, cases=plain)).hash
     yield from problem.other_hashes
     yield from hashes_with_other_function(problem)
 

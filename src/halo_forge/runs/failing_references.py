@@ -7,19 +7,23 @@ and for named sets whose references depend on the installed Python. `warn_about_
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
+from functools import partial
 from itertools import compress
 
+from halo_forge._util.loader_names import without_function
 from halo_forge.errors import pluralise, quote
 from halo_forge.problems import set_warnings
 from halo_forge.problems.spill import size_of_tests
 from halo_forge.results.schema import Result
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.stubs import judge_stub
 from halo_forge.types import Caveat, Problem, Sample, TestStyle, Verdict
 from halo_forge.types.events import Listener, Note, waiting
+from halo_forge.types.project import Dependencies, Project
 from halo_forge.verifiers.verdict import judge
 
 REFERENCE_FAILS = "reference_fails"
@@ -28,17 +32,18 @@ _ADVICE = "halo-forge data check shows why"
 _EARLY_REFERENCES = 3
 _MAX_QUICK_CHARS = 8000  # of tests that take no time to run
 _MAX_FETCHED = 200  # problems that are inspected of a set from the hub, which may have millions
+_EARLY_STUBS = 3
 _MAX_STUBS = 20
 _MAX_DELAY_S = 1.5  # slower references are judged while the model loads or answers
 
 
-def warn_about_set(judging: Judging, listener: Listener) -> None:
+def warn_about_set(judging: Judging, listener: Listener, *, before_requests: bool = False) -> None:
     """Say everything that the set alone shows, before any work is spent on it."""
-    for warning in warnings_about_set(judging):
+    for warning in warnings_about_set(judging, before_requests=before_requests):
         listener(Note.warning(warning))
 
 
-def warnings_about_set(judging: Judging) -> Iterator[str]:
+def warnings_about_set(judging: Judging, *, before_requests: bool = True) -> Iterator[str]:
     problem_set = judging.problems
     yield from map(str, (*problem_set.caveats, *problem_set.warnings))
     if problem_set.reading is None:  # a set with a name of its own
@@ -50,21 +55,49 @@ def warnings_about_set(judging: Judging) -> Iterator[str]:
     if untested and any(p.test_style is not TestStyle.COMPILE for p in problems):  # otherwise the reading says so
         findings.append(("every answer that compiles passes", untested, "add tests, or choose the others with --only"))
 
-    suspects = [p for p in problems if set_warnings.stub_to_try(p) and not set_warnings.has_idle_test(p)]
-    tried = suspects[:: len(suspects) // _MAX_STUBS + 1]
-    if weak := [p for p in tried if judge(judging.verifier, p, Sample(p.id, 0, set_warnings.stub_to_try(p))).passed]:
-        findings.append((set_warnings.STUB_PASSES, weak, set_warnings.STUB_ADVICE))
-    for finding in findings:
+    for finding in (*findings, *_stub_findings(judging, problems, tries_any=before_requests)):
         yield set_warnings.sentence(*finding)
+
+
+def _stub_findings(
+    judging: Judging, problems: Sequence[Problem], *, tries_any: bool
+) -> Iterator[tuple[str, list[Problem], str]]:
+    """Try a stub on the problems that might accept it, and with `tries_any` on a few others."""
+    suspects = [p for p in problems if set_warnings.stub_to_try(p) and not set_warnings.has_idle_test(p)]
+    others = _spread(list(filter(_takes_stub, problems)), _EARLY_STUBS) if tries_any else []
+    tried = {problem.id: problem for problem in (*_spread(suspects, _MAX_STUBS), *others)}
+    with ThreadPoolExecutor(judging.local_workers) as pool:
+        verdicts = list(pool.map(partial(judge_stub, judging.verifier), tried.values()))
+
+    passing = (tried[verdict.problem_id] for verdict in verdicts if verdict.passed)
+    if weak := [problem for problem in passing if not set_warnings.has_idle_test(problem)]:
+        yield set_warnings.STUB_PASSES, weak, set_warnings.STUB_ADVICE
+    if unjudged := [verdict for verdict in verdicts if verdict.score is None]:
+        why = unjudged[0].detail.partition("\n")[0]
+        what = f"of {len(tried)} that were tried, a stub gets no verdict ({why})"
+        yield what, [tried[verdict.problem_id] for verdict in unjudged], "halo-forge data check tries them all"
+
+
+def _takes_stub(problem: Problem) -> bool:
+    """Whether the problem has test code that may be broken, and that runs without installing anything."""
+    if problem.fault is not None or problem.suffix is not None:
+        return False
+    if (work := problem.work) is not None:
+        return isinstance(work, Project) and not work.needs_agent and work.dependencies == Dependencies()
+    return problem.test_style not in (TestStyle.COMPILE, TestStyle.OUTPUT)
+
+
+def _spread(problems: list[Problem], count: int) -> list[Problem]:
+    return problems[:: max(1, len(problems) // count)][:count]
 
 
 @contextmanager
 def checking_references(judging: Judging, listener: Listener) -> Iterator[None]:
     """`warn_about_set`, and then judge a few references from all over it, and warn as soon as they are done."""
-    warn_about_set(judging, listener)
+    warn_about_set(judging, listener, before_requests=True)
     is_own_set = judging.problems.reading is not None
     problems = [p for p in judging.problems.problems if _can_check(p, is_own_set) and not (p.is_tree or p.fault)]
-    chosen = problems[:: max(1, len(problems) // _EARLY_REFERENCES)][:_EARLY_REFERENCES]
+    chosen = _spread(problems, _EARLY_REFERENCES)
 
     def check() -> None:
         verdicts = [_judge_reference(judging, problem) for problem in chosen]
@@ -80,7 +113,8 @@ def checking_references(judging: Judging, listener: Listener) -> Iterator[None]:
 
 def with_failing_references(result: Result, judging: Judging, spec: RunSpec, listener: Listener) -> Result:
     """The result, with a caveat if the reference of an unsolved problem fails too."""
-    is_own_set = not isinstance(spec.prompts, str) or os.path.exists(os.path.expanduser(judging.problems.source))
+    path = os.path.expanduser(without_function(judging.problems.source))
+    is_own_set = not isinstance(spec.prompts, str) or os.path.exists(path)
     unsolved = {
         name: counts.n for name, counts in (result.problems or {}).items() if not counts.passed_within(result.max_tries)
     }

@@ -151,8 +151,13 @@ def path_or_rows(value: Any) -> Any:
 def _json_row(number: int, row: object) -> Any:
     if not isinstance(row, Mapping):
         raise UserError(f"--prompts: item {number} has the type {type(row).__name__}; give a dict, with a 'prompt'")
+    from halo_forge.problems.datasets.unpack import is_call, to_plain
+
+    cases = row.get("cases")
+    has_calls = isinstance(cases, list | tuple) and bool(cases) and all(map(is_call, cases))
     try:
-        cells = json.loads(json.dumps(dict(row), default=_as_json_value))
+        typed = {"cases": to_plain(cases, keeps_null=True)} if has_calls else {}  # JSON has no tuples and no sets
+        cells = json.loads(json.dumps(dict(row) | dict.fromkeys(typed), default=_as_json_value)) | typed
     except (TypeError, ValueError, RecursionError) as error:
         raise UserError(f"--prompts: item {number} cannot be written as JSON: {error}") from None
     return {key: cell for key, cell in cells.items() if cell is not None and cell == cell}  # NaN differs from itself

@@ -21,6 +21,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.problems.keys import Keys
+from halo_forge.problems.loaders import refuse_stored_loader
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result, verdict_mismatch
 from halo_forge.results.find import is_shell_pattern
@@ -150,6 +151,8 @@ def merge(
     source = (
         os.path.expanduser(local_path(str(shards[0].result.run_record.shard.prompts))) if prompts is None else prompts
     )
+    if prompts is None:
+        refuse_stored_loader(source)
     problems = _with_model_caveats(_load_merged_problems(shards, source, listener), shards, identity)
     _note_shorter_prompts(shards, problems, listener)
     hashes = replace(_with_digests(problem_hashes(problems), shards), name=identity.problems.name)

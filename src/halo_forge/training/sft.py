@@ -5,6 +5,7 @@ A training locks its directory until this process ends. `halo_forge.api` calls i
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import threading
@@ -15,6 +16,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
 from halo_forge._util.counting import counted
+from halo_forge._util.loader_names import is_loader
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import StoreError, TrainingError, UserError, convert_errors, pluralise
 from halo_forge.models.base import SamplingSettings
@@ -24,11 +26,12 @@ from halo_forge.models.prompt_style import trained_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.models.sizing import this_machine
-from halo_forge.problems import ProblemSet
+from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.shown_tests import shown_tests_warning
 from halo_forge.results.stages import stage_id
+from halo_forge.runs.digests import verdict_digest
 from halo_forge.runs.inputs import download_model, refuse_untrainable, trainable
 from halo_forge.runs.outputs import check_writable
 from halo_forge.runs.spec import JudgingSettings
@@ -161,11 +164,18 @@ def _checked_outputs(spec: SftSpec, source: ModelSource, base: Path, cancel: thr
     return exporter
 
 
+def _data_hash(data: Path) -> str | None:
+    if is_loader(str(data)):  # its rows can change while its file does not
+        digests = map(verdict_digest, load_problems(str(data)).problems)
+        return hashlib.sha256("".join(digests).encode()).hexdigest()
+    with files.store_errors(data):
+        return file_sha256(data) if os.path.isfile(data) else None
+
+
 def _identity(spec: SftSpec, base: Path) -> JSONObject:
     """The settings that determine the outcome of the training."""
     data = Path(spec.data)
-    with files.store_errors(data):
-        sha256 = file_sha256(data) if os.path.isfile(data) else None
+    sha256 = _data_hash(data)
     columns = {"prompt_columns": list(spec.prompt_columns), "answer_columns": list(spec.answer_columns)}
     optional = (columns if spec.prompt_columns else {}) | ({} if spec.thinking is None else {"thinking": spec.thinking})
     return optional | {

@@ -24,6 +24,7 @@ from pydantic_core import PydanticCustomError
 
 from halo_forge._util.counting import counted
 from halo_forge._util.files import Record, Source, is_of_a_run, open_file, read_records, stem
+from halo_forge._util.loader_names import is_loader
 from halo_forge._util.tables import without_null
 from halo_forge.errors import (
     ProblemFileError,
@@ -171,7 +172,7 @@ def check_data(name: str, *, names_columns: bool = False) -> None:
     """Raise `UserError` for those mistakes in ``--data`` that show before the data is read."""
     if is_of_a_run(name) or starts_like_result(Path(name)):
         raise UserError(f"--data {name} is the output of a run; write training data with halo-forge data export")
-    if os.path.exists(name) or _is_on_hub(name):
+    if os.path.exists(name) or is_loader(name) or _is_on_hub(name):
         return
     if not is_known_set(name):
         with open_file(name, Source(name, SampleFileError), wanted=_WANTED):  # its error suggests a similar file
@@ -190,7 +191,7 @@ def _is_on_hub(name: str) -> bool:
 
 def as_problem_set(name: str) -> ProblemSet | None:
     """The problem set that ``--data`` names; ``None`` if it names answers, or a data set of the hub."""
-    if is_known_set(name) or os.path.isdir(name):  # a folder may hold Kattis packages
+    if is_known_set(name) or is_loader(name) or os.path.isdir(name):  # a folder may hold Kattis packages
         return load_problems(name)
     if not os.path.isfile(name):  # a pipe can be read only once
         return None

@@ -13,6 +13,7 @@ OWN_SUITE_START = '_helper = {"__name__": "helper"}'  # the first line of each s
 _OWN_START = re.compile(
     rf"(?:candidate = .*\n)?{re.escape(OWN_SUITE_START)}"
 )  # LeetCode's suites have a line before it
+_FINDING = re.compile(r"^try: _function, _is_method = Solution\(\)\.(\w+), True\n.*", re.MULTILINE)
 _HELPER = re.compile(r"\nexec\('''(?:[^\\']++|\\.)*+''', _helper\)  # (\w+)")
 
 
@@ -23,10 +24,23 @@ class Call:
     Attributes:
         arguments: the list of arguments. For a class: the list of operations, and the list of their arguments.
         expected: the result. For a class: the list of the operations' results.
+        keywords: the dict of keyword arguments, always in Python; empty if there are none.
+        tolerance: the largest absolute error of a number in the result, in place of the default.
     """
 
     arguments: str
     expected: str
+    keywords: str = ""
+    tolerance: float | None = None
+
+    def shown(self, function: str) -> str:
+        arguments = ", ".join(filter(None, [self.arguments[1:-1], self.keywords and f"**{self.keywords}"]))
+        remark = "" if self.tolerance is None else f"  # within {self.tolerance}"
+        return f"assert {function}({arguments}) == {self.expected}{remark}"
+
+    def as_assert(self) -> str:
+        options = f", {self.keywords!r}, {self.tolerance!r}" if self.keywords or self.tolerance is not None else ""
+        return f"assert _agrees({self.arguments!r}, {self.expected!r}{options})"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +71,7 @@ class Calls:
 
     def __str__(self) -> str:
         """The cases as asserts, for people and for finding an answer's code. They are not what the judge runs."""
-        return "".join(f"assert {self.function}({call.arguments[1:-1]}) == {call.expected}\n" for call in self.cases)
+        return "".join(f"{call.shown(self.function)}\n" for call in self.cases)
 
     @property
     def helpers(self) -> list[str]:
@@ -66,28 +80,20 @@ class Calls:
 
     def setup(self) -> list[str]:
         """Statements that pass the fields to the helpers, which have all the logic. Hashes fix their spelling."""
-        use_bare_function = f"_function, _is_method = {self.function}, False"
-        if self.function in vars(builtins):  # such as ``sum``: import it, or the tests would call the built-in
-            use_bare_function = f"from solution import {self.function} as _function; _is_method = False"
-
         optional = {
             f"_agrees.__self__.use_nodes({list(self.nodes)!r}, ListNode, TreeNode)": bool(self.nodes),
             "_agrees.__self__.is_in_place = True": self.is_in_place,
             "_agrees.__self__.is_python = True": self.is_python,
             f'_helper["allow_error"]({self.max_error!r})': self.max_error is not None,
         }
-        find = [
-            f"try: _function, _is_method = Solution().{self.function}, True",
-            f"except (NameError, AttributeError): {use_bare_function}",
-        ]
         return [
-            *([f'_function = _helper["operating"]({self.function})'] if self.methods else find),
+            *([f'_function = _helper["operating"]({self.function})'] if self.methods else _finding(self.function)),
             f'_agrees = _helper["Calls"](_function, {"_is_method" if self.may_wrap else False}).agrees',
             *(line for line, applies in optional.items() if applies),
         ]
 
     def asserts(self) -> list[str]:
-        return [f"assert _agrees({call.arguments!r}, {call.expected!r})" for call in self.cases]
+        return [call.as_assert() for call in self.cases]
 
     def identity(self) -> str:
         """The fields as one text, for `Problem.hash`. It is spelt so that released hashes stay valid."""
@@ -96,6 +102,27 @@ class Calls:
             helpers.append("arguments")
             setup.append(f'_agrees = _helper["fitted"](_agrees, {longest.arguments!r}, {longest.expected!r})')
         return "\n".join([OWN_SUITE_START, *map(_hashed_helper, helpers), *setup, *self.asserts(), ""])
+
+
+def _finding(function: str) -> list[str]:
+    """The statements of a suite that find the answer's method or function."""
+    use_bare_function = f"_function, _is_method = {function}, False"
+    if function in vars(builtins):  # such as ``sum``: import it, or the tests would call the built-in
+        use_bare_function = f"from solution import {function} as _function; _is_method = False"
+    return [
+        f"try: _function, _is_method = Solution().{function}, True",
+        f"except (NameError, AttributeError): {use_bare_function}",
+    ]
+
+
+def called_function(suite: str) -> str | None:
+    """The function that a suite for `Calls` tests. Judge servers and exported rows have only that text."""
+    found = _FINDING.search(suite)
+    return None if found is None else found[1]
+
+
+def with_called_function(suite: str, function: str) -> str:
+    return _FINDING.sub("\n".join(_finding(function)), suite, count=1)
 
 
 def suite_identity(tests: str | None) -> str | None:

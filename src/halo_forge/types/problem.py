@@ -287,9 +287,10 @@ class Problem:
         language_is_inferred: whether nothing but the prompt or a default decided `language`; --verifier may change it.
         calls: the cases of a function, for which the judge generates the suite. `tests` then only shows them.
         other_readings: what else the row's cases may mean; see `halo_forge.verifiers.readings`. They are not hashed.
-        function_is_guessed: whether the tests call one of several functions that the prompt mentions.
+        function_is_guessed: whether only prose names the function of `calls`, so that the answer's own is called.
         has_fixed_standard: whether scores are compared with published ones, so that an answer gets no second try with
             a standard that the prompt does not ask for.
+        needs_main: without tests, whether an answer has to be a whole program. With ``None``, the prompt decides.
     """
 
     id: str
@@ -338,6 +339,7 @@ class Problem:
     other_readings: tuple[OtherReading, ...] = ()
     function_is_guessed: bool = field(default=False, compare=False)
     has_fixed_standard: bool = field(default=False, compare=False)
+    needs_main: bool | None = None
 
     @property
     def prompt_starts_program(self) -> bool:
@@ -494,6 +496,7 @@ class Problem:
             **_unless(Framework.ASSERTS, framework=self.framework),
             **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),
             **_unless(False, any_language=self.any_language),
+            **_unless(None, needs_main=self.needs_main),
             **_unless((), stop=self.stop),
             **_unless(False, in_process=bool(self.in_process), stop_at_first_failure=self.stop_at_first_failure),
         }

@@ -1,7 +1,7 @@
 """Judges an answer to a problem whose row can be read in several ways (`Problem.other_readings`).
 
 `halo_forge.problems.cases` has used all evidence that the file shows. What is left needs the judge: the readings that
-the reference passes, and then the answer's own form. A doubt that remains never counts against the answer.
+the reference passes, and then the answer's own form. Whether there is a verdict never depends on the answer.
 """
 
 from __future__ import annotations
@@ -15,12 +15,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from halo_forge._util import python_syntax
-from halo_forge.answers.extract import extract_program, labelled_language, strip_reasoning
+from halo_forge.answers.extract import extract_program, labelled_language
 from halo_forge.answers.extract.code import Code
+from halo_forge.answers.own_functions import functions_to_call, only_defines
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.calls import called_function, with_called_function
 from halo_forge.types.languages import named_languages
 from halo_forge.verifiers.inside.source import UNPARSABLE
+from halo_forge.verifiers.python.harness import with_harness
 
 if TYPE_CHECKING:
     from halo_forge.verifiers.base import Verifier
@@ -37,13 +40,12 @@ def verify_as_meant(verify: Verify, verifier: Verifier, problem: Problem, sample
     if getattr(verifier, "chooses_readings", False):
         return verify(problem, sample)
     problem = _with_doubtful_language(problem, sample, verifier)
-    if not problem.other_readings:
+    if not (problem.other_readings or problem.function_is_guessed):
         return verify(problem, sample)
 
     verdicts = []
-    for reading in _fitting(_confirmed(verify, verifier.languages, problem), problem, sample):
-        if reading.fault is not None:
-            raise JudgeError(reading.fault)
+    readings = _fitting(_confirmed(verify, verifier.languages, problem), problem, sample)
+    for reading in (called for one in readings for called in _with_own_function(one, sample)):
         verdicts.append(verdict := verify(reading, sample))
         if verdict.score != 0 or verdict.outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):
             return verdict
@@ -54,13 +56,14 @@ def verify_as_meant(verify: Verify, verifier: Verifier, problem: Problem, sample
 
 def _confirmed(verify: Verify, languages: frozenset[Language], problem: Problem) -> list[Problem]:
     """The readings that the reference passes. If it passes none, those that need no reference."""
-    others = [other for other in problem.other_readings if other.cases or other.language in languages]
+    runnable = (other for other in problem.other_readings if other.fault is None)  # version 1.6 has exported others
+    others = [other for other in runnable if other.cases or other.language in languages]
     readings = [problem.read_as(None), *(_judgeable(problem.read_as(other), problem) for other in others)]
     reserved = [number for number, other in enumerate(others, 1) if other.needs_reference]
     usual = [number for number in range(len(readings)) if number not in reserved]
 
     def passes(number: int) -> bool:
-        if problem.solution is None or readings[number].fault is not None:
+        if problem.solution is None:
             return False
         with suppress(JudgeError):  # the reference may need a package that answers do not
             return verify(readings[number], Sample(problem.id, 0, problem.solution, problem.solution_form)).passed
@@ -95,14 +98,26 @@ def _fitting(readings: list[Problem], problem: Problem, sample: Sample) -> list[
         return readings[:1]
 
     code = problem.program_of(code, sample.form)
-    prefers_calls = readings[0] is functions[0]
-    names = {other.function for other in problem.other_readings}
-    has_function = not names.isdisjoint(re.findall(r"(\w+) *[(=:]", code))
+    has_function = any(other.function in re.findall(r"(\w+) *[(=:]", code) for other in problem.other_readings)
+    if readings[0] is programs[0]:  # whatever does something is judged by what it prints
+        return (
+            functions if has_function and only_defines(_parse(code)) and not reads_stdin(code, language) else programs
+        )
     if reads_stdin(code, language):  # a function may come with a demonstration that asks for input
-        return functions + programs if prefers_calls and has_function else programs
+        return functions + programs if has_function else programs
+    return functions
 
-    can_be_called = language is not Language.PYTHON or _parse(code) is not None
-    return functions if prefers_calls or (has_function and can_be_called) else programs
+
+def _with_own_function(reading: Problem, sample: Sample) -> list[Problem]:
+    """If only prose names the function, the tests for the functions that the answer itself offers."""
+    suite = with_harness(reading) if reading.function_is_guessed else None
+    if suite is None or (guess := called_function(tests := suite.tests or "")) is None:
+        return [reading]
+
+    code = extract_program(reading, sample)
+    tree = _parse(reading.program_of(code, sample.form)) if isinstance(code, str) else None
+    names = functions_to_call(tree, guess, reading.prompt)
+    return [reading if name == guess else replace(suite, tests=with_called_function(tests, name)) for name in names]
 
 
 def reads_stdin(code: str, language: Language) -> bool:
@@ -154,22 +169,13 @@ def may_take_other_language(problem: Problem) -> bool:
 
 
 def _with_doubtful_language(problem: Problem, sample: Sample, verifier: Verifier) -> Problem:
-    """Allow for an answer in one of the `rival_languages`. Raises `JudgeError` if the tests cannot run it."""
+    """Allow for an answer in one of the `rival_languages`, if the tests can run it."""
     if _may_be_python_tests(problem) and labelled_language(sample.text, problem.language) is Language.PYTHON:
         return replace(problem, any_language=Language.PYTHON in verifier.languages)
-    if sample.form is not SampleForm.SOLUTION or not (rivals := rival_languages(problem)):
-        return problem
-    language = labelled_language(sample.text, problem.language)
-    tags = set(re.findall(r"```(\w+)", (strip_reasoning(sample.text) or "").lower()))
-    used = [name for name in sorted(rivals) if name.lower() in tags or (language and language.info.title == name)]
-    if not used or (language and language in (problem.language, problem.language.info.close_to)):
+    if sample.form is not SampleForm.SOLUTION or problem.tests is not None or not (rivals := rival_languages(problem)):
         return problem
 
-    takes_programs = problem.tests is None or any(other.cases for other in problem.other_readings)
-    if takes_programs and language not in (None, Language.BASH):
-        if problem.tests is None:
-            return replace(problem, any_language=language in verifier.languages)  # unless --verifier has decided
-        if reads_stdin(sample.text, language):
-            return problem
-    what = f"the answer is in {used[0]}, which the prompt names, but the problem was read as {problem.language}"
-    raise JudgeError(f"{what}; state its language with --key language=NAME, or give it a 'command'")
+    language = labelled_language(sample.text, problem.language)
+    if language is None or language.info.title not in rivals or language == problem.language.info.close_to:
+        return problem
+    return replace(problem, any_language=language in verifier.languages)  # unless --verifier has decided

@@ -16,7 +16,7 @@ SetArgument = Annotated[
     str,
     options.path_argument(
         metavar="SET",
-        help="A name that `halo-forge data list` shows, composed:N, a data set of the hub, a file, or a directory.",
+        help="A name from `halo-forge data list`, composed:N, a data set of the hub, a file, a directory, or a loader.py.",
         autocompletion=completion.problem_sets,
     ),
 ]
@@ -31,6 +31,7 @@ class ShowOptions(Options):
 
     problem_set: SetArgument
     problem_id: Annotated[str | None, typer.Argument(metavar="ID", help="Show this problem in full.")] = None
+    key: options.KeyOption = None
 
 
 class CheckOptions(ProblemOptions, JudgingOptions):

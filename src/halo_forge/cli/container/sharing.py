@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from halo_forge._util.loader_names import is_loader, without_function
 from halo_forge.errors import UserError, os_errors, quote_path
 from halo_forge.host import PATH_MARKS
 
@@ -135,7 +136,7 @@ class _Finder:
             return
 
         mark = next(mark for mark in PATH_MARKS if value.startswith(mark))
-        typed = os.path.expanduser(value.removeprefix(mark))
+        typed = os.path.expanduser(without_function(value.removeprefix(mark)))
         beside = os.path.join(self.folder, typed)
         path = _plain(beside if os.path.exists(beside) else typed)
         is_result = os.path.exists(f"{str(path).removesuffix('.json')}.run.json")
@@ -145,6 +146,8 @@ class _Finder:
                 self.add_path(part, is_writable=part.is_dir())
         if is_result:  # its samples are beside it
             self.add_path(path.parent, is_writable=True)
+        elif is_loader(str(path)):  # its data is beside it
+            self.add_path(path.parent, is_writable=False)
         elif os.path.exists(path):
             self.add_path(path, is_writable=path.is_dir())
 

@@ -9,12 +9,13 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import CheckOptions, PrepareOptions, StrengthenOptions
+from halo_forge.cli.handlers.data_list import show_example
 from halo_forge.cli.terminal import err, note, out, stoppable, suggest
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.audit.problem import AuditFinding, ProblemAudit
 from halo_forge.data.audit.run import AuditFiles, audit_set, ids_worth_keeping
 from halo_forge.data.strengthen.problem import CALLS
-from halo_forge.errors import HOW_TO_RESUME, Cancelled, UserError, pluralise, quote_path
+from halo_forge.errors import HOW_TO_RESUME, Cancelled, UserError, first_few, pluralise, quote_path
 from halo_forge.host import program, shell_quote
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.registry import is_built_in
@@ -54,6 +55,7 @@ def check_set(options: CheckOptions) -> int:
     problems = in_language_of(settings.verifier, load_chosen(options))
     with stoppable() as cancel, open_judging(problems, settings, Display(err()), cancel) as judging:
         files = _audit_files(options, problems)
+        show_example(judging.problems)
         warn_about_set(judging, Display(err()))
         if options.fresh:
             judging.tasks.ignore_stored_checks()
@@ -134,6 +136,10 @@ def _show_counts(audits: Sequence[ProblemAudit], problems: ProblemSet) -> None:
     usable_problems = [problem for problem in problems.problems if problem.fault is None]
     if lacking := sum(problem.solution is None and not problem.submissions for problem in usable_problems):
         note(f"no reference solution in {pluralise(lacking, 'problem')}, so nothing shows that the tests can be passed")
+    if proved := sum(audit.is_proved for audit in audits):
+        out().print(f"proved: in {pluralise(proved, 'problem')}, the reference passes and a stub fails")
+    if unproved := [audit.id for audit in audits if not audit.is_proved]:
+        out().print(f"not proved: {pluralise(len(unproved), 'problem')} ({first_few(unproved, 3)})", soft_wrap=True)
     for why, count in Counter(why for audit in audits for why in audit.submissions_skipped).items():
         note(f"submissions that were not run because they are {why}: {count}")
     maybe_slow = {audit.id for audit in audits if any(item.may_be_too_slow for item in audit.submissions_differ)}

@@ -16,7 +16,7 @@ from halo_forge.data.audit.mutants import mutants
 from halo_forge.data.audit.several_answers import why_needs_checker
 from halo_forge.data.from_repo.commits.review import why_unfair
 from halo_forge.problems.code_prompts import parse_python
-from halo_forge.problems.set_warnings import stub_to_try
+from halo_forge.runs.stubs import judge_stub
 from halo_forge.runs.submissions import SubmissionJudge
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Submission, TestStyle, Verdict
@@ -74,6 +74,12 @@ class ProblemAudit(BaseModel):
     mutants_caught: int | None = None
     mutants_missed: list[str] | None = None
 
+    @property
+    def is_proved(self) -> bool:
+        """Whether the reference passes, and a stub fails."""
+        doubts = (AuditFinding.NOT_JUDGED, AuditFinding.NO_TESTS, AuditFinding.EMPTY_PASSES)
+        return set(self.reference) == {Outcome.ACCEPTED} and self.findings.keys().isdisjoint(doubts)
+
 
 class Auditor:
     """Audits problems. Safe to use from several threads at once."""
@@ -104,6 +110,8 @@ class Auditor:
         if (reason := why_needs_checker(problem, reference)) is not None:
             audit.findings[AuditFinding.NEEDS_CHECKER] = reason
         self._check_submissions(problem, audit)
+        if problem.test_style is not TestStyle.OUTPUT:  # `_check_trivial` runs an empty program on those
+            self._check_stub(problem, audit)
         problem, tree = replace(problem, stop_at_first_failure=True), _python_reference(problem)
         with suppress(RecursionError):  # a reference that is nested too deeply to be rewritten
             self._check_trivial(problem, tree, audit)
@@ -126,6 +134,14 @@ class Auditor:
             audit.findings[AuditFinding.REFERENCE_FAILS if is_repeatable else AuditFinding.FLAKY] = worse.detail
         return worse
 
+    def _check_stub(self, problem: Problem, audit: ProblemAudit) -> None:
+        """Without a reference solution, only this can reveal tests that cannot run."""
+        verdict = judge_stub(self._verifier, problem)
+        if verdict.passed:
+            audit.findings[AuditFinding.EMPTY_PASSES] = "an answer that does nothing passes"
+        elif verdict.outcome is Outcome.JUDGE_ERROR:
+            audit.findings.setdefault(AuditFinding.NOT_JUDGED, verdict.detail)
+
     def _check_empty_gap(self, problem: Problem, audit: ProblemAudit) -> None:
         """Check that an empty fill-in-the-middle answer fails. Mutants would mostly alter given code."""
         if judge(self._verifier, problem, Sample(problem.id, 0, "", SampleForm.COMPLETION)).passed:
@@ -134,7 +150,7 @@ class Auditor:
     def _check_untouched(self, problem: Problem, audit: ProblemAudit) -> None:
         """Judge the project's unchanged files. Without a reference solution, only this can reveal a broken project."""
         kind = kind_of(problem)
-        verdict = judge(self._verifier, problem, Sample(problem.id, 0, kind.unchanged_answer(problem)))
+        verdict = judge_stub(self._verifier, problem)
         if verdict.passed:
             audit.findings[AuditFinding.EMPTY_PASSES] = "the project passes as it is"
         elif verdict.outcome is Outcome.JUDGE_ERROR:
@@ -172,9 +188,7 @@ class Auditor:
                 constant_programs[f"print({output!r}, end='')"] = f"it prints {output.strip()[:40]!r}"
             passes = self._program_passes
         elif problem.language is Language.PYTHON:  # functions that the tests call
-            empty_programs += filter(
-                None, [trivial.constant_program("None", problem, reference) or stub_to_try(problem)]
-            )
+            empty_programs += filter(None, [trivial.constant_program("None", problem, reference)])
             for result in trivial.constant_results(problem.tests or ""):
                 if (program := trivial.constant_program(result, problem, reference)) is not None:
                     constant_programs[program] = f"it returns {result[:40]}"

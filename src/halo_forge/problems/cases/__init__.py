@@ -26,22 +26,19 @@ from halo_forge.types.problem import OtherReading
 OUTPUT_KEYS = ("checker", "interactor", "comparison", "case_sensitive")
 """A row with one of these keys is about a program's output."""
 _PROGRAM = Form()
+_ANY_FUNCTION = "solve"  # what the model is asked for if the row has no name at all
 
 
 def problem_of(cases: Cases, build: Callable[[Form], Problem]) -> Problem:
     """The problem that `build` makes of the likeliest form, with the others as its `Problem.other_readings`."""
     first, *others = _forms(cases)
     problem = build(first)
-    if first.calls and not first.calls.methods and signatures.is_one_of_several(first.calls.function, cases):
+    if first.calls and not first.calls.methods and signatures.is_from_prose(first.calls.function, cases):
         problem = replace(problem, function_is_guessed=True)
     return replace(problem, other_readings=tuple(_reading(form, build(form)) for form in others)) if others else problem
 
 
 def _reading(form: Form, problem: Problem) -> OtherReading:
-    if form.fault is not None:
-        problem = replace(
-            problem, cases=(), tests="", fault=f"the answer reads no input, so the tests may {form.fault}"
-        )
     of_form = {"function": form.function, "needs_reference": form.needs_reference, "is_offered": form.is_offered}
     parts: dict[str, Any] = vars(problem) | of_form
     return OtherReading(**{field.name: parts[field.name] for field in fields(OtherReading)})
@@ -58,10 +55,10 @@ def _forms(cases: Cases) -> list[Form]:
     if named is None and cases.is_published and not cases.are_calls:
         return [_PROGRAM]
     if cases.language not in (None, Language.PYTHON):
-        return _in_other_language(cases, named, cases.language)
+        return _in_other_language(cases, cases.language)
 
-    function = named or signatures.shown_function(cases)
     must_be_calls = not _may_be_stdin(cases)
+    function = named or signatures.shown_function(cases) or (_ANY_FUNCTION if must_be_calls else None)
     try:
         calls = operations.forms_of(cases, named) or values.forms_of(cases, function)
     except Unreadable:
@@ -124,23 +121,14 @@ def _of_written_calls(cases: Cases, written: Form) -> list[Form]:
 
     if cases.entry_point is not None:
         raise Unreadable(_only_python(cases, language))
-    return [_PROGRAM, Form(written.function, fault=_only_python(cases, language))]
+    return [_PROGRAM]
 
 
-def _in_other_language(cases: Cases, named: str | None, language: Language) -> list[Form]:
-    fault = _only_python(cases, language)
-    if not _may_be_stdin(cases):
-        raise Unreadable(fault)
-    if cases.reference_reads or _are_lines(cases):
-        return [_PROGRAM]
-
-    has_structure = _have_structure(cases)
-    if cases.entry_point is not None and has_structure:
-        raise Unreadable(fault)
-    function = named or (signatures.shown_function(cases) if has_structure else None)
-    if function is None or (named is None and (function in vars(builtins) or signatures.is_formula(function, cases))):
-        return [_PROGRAM]
-    return [_PROGRAM, Form(function, fault=fault)]
+def _in_other_language(cases: Cases, language: Language) -> list[Form]:
+    has_arguments = cases.entry_point is not None and _have_structure(cases) and not cases.reference_reads
+    if has_arguments or not _may_be_stdin(cases):
+        raise Unreadable(_only_python(cases, language))
+    return [_PROGRAM]
 
 
 def _only_python(cases: Cases, language: Language) -> str:

@@ -86,7 +86,6 @@ class Form:
     Attributes:
         function: the function or class that the row shows.
         needs_reference, is_offered: see `OtherReading`.
-        fault: why the function cannot be called. It completes a sentence that starts "the tests".
     """
 
     function: str | None = None
@@ -94,4 +93,3 @@ class Form:
     statements: tuple[str, ...] = ()
     needs_reference: bool = False
     is_offered: bool = False
-    fault: str | None = None

@@ -34,17 +34,6 @@ class Signature(NamedTuple):
     definition: str = ""
 
 
-class _Doubts(NamedTuple):
-    """Why a mentioned function may not be the requested one, the strongest reason first.
-
-    A prompt may also forbid ``sorted(xs)``, ask for ``O(sqrt(n))``, or define ``F(n) = gcd(n, 6)``.
-    """
-
-    is_builtin: bool
-    is_first_in_formula: bool
-    starts_equation: bool
-
-
 def named_function(cases: Cases) -> str | None:
     """The function that one of the row's keys names, also as ``functionName`` or within an object."""
     if cases.entry_point is not None:
@@ -59,10 +48,8 @@ def shown_function(cases: Cases) -> str | None:
     if len(of_starter := _DEFINITION.findall(cases.starter)) == 1:
         return str(of_starter[0])
 
-    doubts = _doubts_about_mentions(cases)
-    mentioned = sorted(doubts, key=lambda name: doubts[name])
-    shown: list[str] = [*reversed(_DEFINITION.findall(cases.prompt)), *mentioned]  # helpers come first in code
-    quoted = _quoted_names(cases)
+    shown: list[str] = [*reversed(_DEFINITION.findall(cases.prompt)), *_mentioned(cases)]  # helpers come first in code
+    quoted = [name for name in _CODE_SPAN.findall(cases.prompt) if name not in vars(builtins)]
     if defined := [name for name in cases.reference_names if name != "main"]:
         outermost = [name for name in defined if len(re.findall(rf"\b{name}\b", cases.reference_code)) == 1]
         unshown = [] if cases.reference_reads else outermost or defined
@@ -73,36 +60,25 @@ def shown_function(cases: Cases) -> str | None:
     return next(iter([*shown, *of_other_keys, *([] if are_texts else quoted)]), None)
 
 
-def is_one_of_several(function: str, cases: Cases) -> bool:
-    """Whether the prompt may as well ask for another function than `function`, the `shown_function`."""
-    if named_function(cases) or cases.reference_names or signature_of(function, cases).definition:
-        return False
-    doubts = _doubts_about_mentions(cases)
-    if (own := doubts.pop(function, None)) is None:
-        return False
-    if is_formula(function, cases) and set(_quoted_names(cases)) - set(signature_of(function, cases).names):
-        return True  # as in "write `lucas`, where L(n) = …"
-    # What follows an equation in its sentence may be a request, and not its right side.
-    return any(other == own or (own.starts_equation and not other.is_builtin) for other in doubts.values())
+def is_from_prose(function: str, cases: Cases) -> bool:
+    """Whether no key, ``def`` or reference has the name. It may then be a variable or a formula."""
+    return not (named_function(cases) or cases.reference_names or signature_of(function, cases).definition)
 
 
-def _quoted_names(cases: Cases) -> list[str]:
-    return [name for name in _CODE_SPAN.findall(cases.prompt) if name not in vars(builtins)]
-
-
-def _doubts_about_mentions(cases: Cases) -> dict[str, _Doubts]:
-    """The functions that the prompt mentions with parameters, in its order."""
+def _mentioned(cases: Cases) -> list[str]:
+    """The functions that the prompt mentions with parameters, built-ins and formulas last. Hashes fix this order."""
     first_places: dict[str, int] = {}
     for mention in _MENTION.finditer(cases.prompt):
         first_places.setdefault(mention[1], mention.start())
 
     formulas = (formula.span() for formula in _FORMULA.finditer(cases.prompt))
     in_formulas = {mention.start() for span in formulas for mention in _MENTION.finditer(cases.prompt, *span)}
-    return {
-        name: _Doubts(name in vars(builtins), place in in_formulas, _starts_equation(name, cases.prompt))
+    doubts = {
+        name: (name in vars(builtins), place in in_formulas, _starts_equation(name, cases.prompt))
         for name, place in islice(first_places.items(), _MAX_CANDIDATES)
         if signature_of(name, cases).names
     }
+    return sorted(doubts, key=lambda name: doubts[name])
 
 
 def is_formula(function: str, cases: Cases) -> bool:

@@ -15,10 +15,10 @@ from typing import Any, NamedTuple
 
 from halo_forge.problems.cases.assertions import equals_text_or_value
 from halo_forge.problems.cases.base import Cases, Form
-from halo_forge.problems.cases.signatures import Signature, signature_of
+from halo_forge.problems.cases.signatures import Signature, is_from_prose, signature_of
 from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.datasets import judging
-from halo_forge.problems.datasets.unpack import Unreadable, as_json, parse_literal
+from halo_forge.problems.datasets.unpack import Unreadable, as_python, parse_literal
 from halo_forge.types.calls import Calls
 
 _MAX_HASHED_LIST = 4  # see `Calls.longest_list`
@@ -40,7 +40,7 @@ def forms_of(cases: Cases, function: str | None) -> list[Form]:
     if function is None:
         raise Unreadable("call a function, and the row does not name it; add --key entry_point=KEY, or its name")
     signature = signature_of(function, cases)
-    inputs = list(_arguments(cases, signature))
+    inputs = list(_arguments(cases, signature, is_guess=is_from_prose(function, cases)))
     if all(reading.needs_reference for reading in inputs):
         raise Unreadable(f"do not fit the parameters of {function}; name the arguments, as in {cases.option('args')}")
 
@@ -68,7 +68,7 @@ def _untold_parameters(function: str, cases: Cases, signature: Signature) -> tup
     return names if len(names) > 1 and f"{function}(" not in cases.prompt + cases.starter else ()
 
 
-def _arguments(cases: Cases, signature: Signature) -> Iterator[_Values]:
+def _arguments(cases: Cases, signature: Signature, *, is_guess: bool) -> Iterator[_Values]:
     """Each way to make lists of arguments of the inputs."""
     inputs, names = cases.inputs, signature.names
     alone, spread = [[given] for given in inputs], list(map(_spread, inputs))
@@ -91,7 +91,8 @@ def _arguments(cases: Cases, signature: Signature) -> Iterator[_Values]:
         yield _Values(alone)
     elif names and lengths != {1}:
         yield _Values(alone)
-        if min(lengths) == 1:  # a mention such as f(x) may leave out optional parameters
+        # A mention such as f(x) may leave out optional parameters, or be of another function.
+        if min(lengths) == 1 or (len(lengths) == 1 and is_guess):
             yield _Values(spread, needs_reference=bool(signature.definition))
     else:
         yield _Values(spread)
@@ -251,7 +252,7 @@ def exact_calls(pairs: judging.Pairs, function: str, cases: Cases, definition: s
     if all(_survives_json(value, is_argument=True) for arguments, _ in pairs for value in arguments):
         with suppress(Unreadable):  # a result may be a set
             return judging.calls_of(pairs, function, definition, cases.prompt, origin)
-    return replace(judging.calls_of(pairs, function, definition, cases.prompt, origin, _as_python), is_python=True)
+    return replace(judging.calls_of(pairs, function, definition, cases.prompt, origin, as_python), is_python=True)
 
 
 def _survives_json(value: Any, *, is_argument: bool = False) -> bool:
@@ -259,22 +260,6 @@ def _survives_json(value: Any, *, is_argument: bool = False) -> bool:
         key_type = int if is_argument and all(_INTEGER.fullmatch(str(key)) for key in value) else str
         return all(type(key) is key_type and _survives_json(item) for key, item in value.items())
     return all(map(_survives_json, value)) if isinstance(value, list) else not isinstance(value, tuple)
-
-
-def _as_python(value: Any) -> str:
-    """Like `repr`, but only for plain data, and with the same order of a set in every process."""
-    match value:
-        case dict():
-            return "{" + ", ".join(f"{_as_python(key)}: {_as_python(item)}" for key, item in value.items()) + "}"
-        case list():
-            return f"[{', '.join(map(_as_python, value))}]"
-        case tuple():
-            return f"({', '.join(map(_as_python, value))}{',' * (len(value) == 1)})"
-        case set():
-            return "{" + ", ".join(sorted(map(_as_python, value))) + "}" if value else "set()"
-        case None | bool() | float() | complex() | str() | bytes():
-            return ascii(value)
-    return as_json(value)  # an integer of any length; anything else is refused
 
 
 def literal_or_text(value: Any) -> Any:

@@ -12,16 +12,22 @@ from dataclasses import replace
 from typing import Any
 
 from halo_forge._util.files import Record, Source
-from halo_forge.host import shell_quote
 from halo_forge.problems import cases, ground_truth, jsonl
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.code_prompts import language_of_tests
 from halo_forge.problems.datasets import judging, parts
-from halo_forge.problems.datasets.encodings import RowTests, UnknownCaseKeys, holds_tests, read_tests
+from halo_forge.problems.datasets.encodings import (
+    CASE_KEYS,
+    RowTests,
+    holds_tests,
+    read_tests,
+    with_operations_as_input,
+)
 from halo_forge.problems.datasets.shapes import DEFAULT_SHAPE, USES_FILES, Shape, first_value, value_at
 from halo_forge.problems.datasets.unpack import Unreadable, is_encoded
 from halo_forge.problems.findings import is_test_key_name
 from halo_forge.problems.ids import positional_id
+from halo_forge.problems.keys import FUNCTION_KEYS
 from halo_forge.types import JSONObject, Language, Problem
 from halo_forge.types.languages import NAMES
 
@@ -54,6 +60,23 @@ def tests_of(row: JSONObject, shape: Shape) -> dict[str, Any]:
         for key, value in candidates.items()
         if _is_structured(value) and key != "checker" and (key != "examples" or holds_tests(value))
     }
+
+
+def unread_keys(row: JSONObject, shape: Shape) -> set[str]:
+    """The keys of a row, and of its cases, from which neither the prompt nor the tests take anything."""
+    tests = tests_of(row, shape)
+    read = {path.partition(".")[0] for path in (*tests, *tests.get("", ()), *shape.paths_read_in(row))}
+    read |= {*_JUDGING_OPTION_KEYS, *FUNCTION_KEYS, "category", "concept", "extra_info"}
+    read |= {"time_limit", "memory_limit", "memory_limit_bytes"}
+    if row.get("cases") is not None:
+        read |= _SAMPLING_KEYS
+
+    unread = {key for key in row.keys() - read if row[key] not in (None, "")}
+    for path, value in tests.items():
+        for case in value if isinstance(value, list) else ():
+            if isinstance(case, dict) and not case.keys() <= CASE_KEYS:
+                unread |= {f"{path}.{key}" for key in with_operations_as_input(case).keys() - CASE_KEYS}
+    return unread
 
 
 def _names_values(tests: Any) -> bool | None:
@@ -110,6 +133,9 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
         if tests.calls is not None:  # Python code that defines the function leaves no doubt
             code = _starter_code(row, shape) + (keys["solution"] or "")
             is_inferred &= f"def {tests.calls.function}(" not in code
+            tests = replace(tests, calls=judging.with_options(tests.calls, tests.options, explicit.get("tolerance")))
+        elif any(keywords for keywords, _ in tests.options):
+            raise Unreadable("have 'kwargs', which need 'args' for the other arguments")
 
         judging_keys = _judging_keys(row, shape, tests, explicit | language, statement, defaults)
         prompt = _full_prompt(statement, row, shape, tests, judging_keys, is_ready="prompt" in keys)
@@ -135,9 +161,6 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
             problem = cases.problem_of(own, lambda form: problem_of(_in_form(tests, form)))
     except (Unreadable, source.error) as error:
         fault = f"{source.at(record)}: the tests {error}" if isinstance(error, Unreadable) else str(error)
-        if isinstance(error, UnknownCaseKeys):
-            path = "+".join(key for key in by_path if key != "examples") or path
-            fault += "; try" + "".join(f" --key {shell_quote(one)}" for one in (f"cases={path}", *error.options))
         return Problem(keys["id"], statement, Language.PYTHON, category=keys.get("category"), fault=fault)
     return replace(problem, submissions=parts.submissions(row, shape))
 
@@ -214,7 +237,8 @@ def _read_row_tests(row: JSONObject, shape: Shape, by_path: JSONObject) -> RowTe
         tests = replace(tests, pairs=tests.pairs + other.pairs, statements=tests.statements + other.statements)
     if not tests:
         raise Unreadable("are missing")
-    return tests
+    options = (option for group in groups for option in group.options or [(None, None)] * len(group.pairs))
+    return replace(tests, options=tuple(options))
 
 
 def _with_function(row: JSONObject, shape: Shape, tests: RowTests) -> RowTests:
@@ -278,6 +302,8 @@ def _judging_keys(
             derived = judging.keys_for_calls(tests.pairs, function, signature, origin, question, as_lists=as_lists)
         else:
             derived = {"tests": str(tests.calls), "preamble": judging.preamble_for(tests.calls)}
+            if keys.pop("tolerance", None) is not None and keys.get("comparison") in jsonl.TOLERANT_MATCHES:
+                del keys["comparison"]  # the calls have the tolerance
         keys = {key: value for key, value in keys.items() if key != "entry_point"}
         derived["preamble"] += keys.pop("preamble", "")
         if "language" in keys and language is not Language.PYTHON:

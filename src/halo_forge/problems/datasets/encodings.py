@@ -23,6 +23,7 @@ _NESTING_KEYS = ("test_cases", "unit_tests", "tests", "assert_case", "functional
 _PARALLEL_LIST_KEYS = (("inputs", "outputs"), ("input", "output"), ("stdin", "stdout"))
 _INPUT_KEYS = ("input", "stdin", "inputs", "args")
 _OUTPUT_KEYS = ("output", "expected_output", "outputs", "stdout", "expected")
+CASE_KEYS = frozenset({*_INPUT_KEYS, *_OUTPUT_KEYS, "kwargs", "tolerance", "fn_name", "type", "testtype", "metadata"})
 _CALL_TYPES = ("functional", "function_call")
 _PROGRAM_TYPES = ("stdin", "stdin_stdout")
 _TEST_CODE = re.compile(  # signs of test code: assert, def test, import, t.Fatal
@@ -33,18 +34,6 @@ _TEST_CODE = re.compile(  # signs of test code: assert, def test, import, t.Fata
 _JSON_KEY = re.compile(r"""["'](\w{1,40})\\*["']\s*:""")  # a key in JSON text, even in an escaped one
 # Tests without a case: {"inputs": [], "outputs": []}
 _EMPTY_TESTS = re.compile(r"""\s*\{(\s*["'](fn_name["']: ["']\w*["']|(in|out)puts["']: \[\s*\]),?)*\s*\}\s*""")
-
-
-class UnknownCaseKeys(Unreadable):
-    """A case lacks the keys for its input or its output. `options` are those that probably name them."""
-
-    def __init__(self, needed: str, case: JSONObject) -> None:
-        super().__init__(f"need {needed} in each, and one has: {', '.join(map(str, list(case)[:8]))}")
-        keys = [str(key) for key in case if key not in ("id", "name", "description")] or ["KEY"]
-        output = next((key for key in keys if key.lower().startswith(("out", "exp"))), keys[-1])
-        others = [key for key in keys if key != output] or ["KEY"]
-        inputs = [key for key in others if key.lower().startswith(("in", "arg"))][:1] or others
-        self.options = [f"cases.{'args' if inputs[1:] else 'input'}={'+'.join(inputs)}", f"cases.expected={output}"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +49,7 @@ class RowTests:
         keys: keys of halo-forge's own format, such as ``tests`` for a file of tests, or ``language``.
         calls: the `pairs` as `halo_forge.problems.cases` has read them.
         are_typed: whether each case states its type, as those of training sets do.
+        options: the ``kwargs`` and the ``tolerance`` of each pair, if the cases are objects.
     """
 
     pairs: tuple[tuple[Any, Any], ...] = ()
@@ -71,6 +61,7 @@ class RowTests:
     keys: JSONObject = field(default_factory=dict)
     calls: Calls | None = None
     are_typed: bool = field(default=False, compare=False)
+    options: tuple[tuple[Any, Any], ...] = field(default=(), compare=False)
 
     def __bool__(self) -> bool:
         return bool(self.pairs or self.statements or self.keys.keys() & set(TEST_KEYS))
@@ -144,12 +135,14 @@ def _from_object(value: JSONObject) -> RowTests:
 
 def _from_objects(items: list[JSONObject]) -> RowTests:
     pairs, functions, is_call_values = [], set(), set()
+    if any(_unwrapped(item).get("kwargs") for item in items):
+        items = list(map(_unwrapped, items))
     for item in items:
         input_key = next((key for key in _INPUT_KEYS if key in item), None)
         output_key = next((key for key in _OUTPUT_KEYS if key in item), None)
         if input_key is None or output_key is None:
             needed = "'args' and 'expected'" if "args" in item else "'input' and 'output'"
-            raise UnknownCaseKeys(needed, item)
+            raise Unreadable(f"need {needed} in each, and one has: {', '.join(map(str, list(item)[:8]))}")
         pairs.append((item[input_key], item[output_key]))
         metadata = item.get("metadata")
         function = item.get("fn_name") or (metadata.get("func_name") if isinstance(metadata, dict) else None)
@@ -160,9 +153,18 @@ def _from_objects(items: list[JSONObject]) -> RowTests:
         raise Unreadable("call several functions, or mix calls with standard input")
     are_exact = bool(items) and all(item.keys() & _INPUT_KEYS == {"args"} for item in items)
     are_stdin = all("stdin" in item for item in items)
-    are_calls = are_exact or any(is_call_values)
+    options = tuple((item.get("kwargs"), item.get("tolerance")) for item in items)
+    are_calls = are_exact or any(is_call_values) or any(keywords for keywords, _ in options)
     are_typed = all((item.get("type") or item.get("testtype")) in (*_CALL_TYPES, *_PROGRAM_TYPES) for item in items)
-    return RowTests(tuple(pairs), next(iter(functions), None), are_calls, are_exact, are_stdin, are_typed=are_typed)
+    function = next(iter(functions), None)
+    return RowTests(tuple(pairs), function, are_calls, are_exact, are_stdin, are_typed=are_typed, options=options)
+
+
+def _unwrapped(case: JSONObject) -> JSONObject:
+    """A case with ``args``, if it has only ``kwargs``, or has both within its ``input``."""
+    if isinstance(given := case.get("input"), dict) and given.keys() <= {"args", "kwargs"}:
+        case = {key: value for key, value in case.items() if key != "input"} | given
+    return {"args": []} | case if case.keys().isdisjoint(_INPUT_KEYS) else case
 
 
 def with_operations_as_input(case: JSONObject) -> JSONObject:

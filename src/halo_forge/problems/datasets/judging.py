@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ast
 import builtins
+import math
 import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
@@ -16,7 +17,7 @@ from typing import Any
 
 from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.datasets import tolerance
-from halo_forge.problems.datasets.unpack import Unreadable, as_json, parse_literal
+from halo_forge.problems.datasets.unpack import Unreadable, as_json, as_python, parse_literal
 from halo_forge.problems.fields import defines_check
 from halo_forge.types import JSONObject
 from halo_forge.types.calls import Call, Calls
@@ -158,6 +159,20 @@ def calls_of(
         is_in_place=bool(is_in_place),
         max_error=tolerance.for_expected(results, question, is_leetcode=_is_leetcode(origin)),
     )
+
+
+def with_options(calls: Calls, options: Pairs, row_tolerance: Any) -> Calls:
+    """The calls with the ``kwargs`` and the ``tolerance`` that their cases, or their row, state."""
+    cases = list(calls.cases)
+    for number, (keywords, own) in enumerate(options or [(None, None)] * len(cases)):
+        allowed = row_tolerance if own is None else own
+        if allowed is not None and not (isinstance(allowed, int | float) and 0 <= allowed < math.inf):
+            raise Unreadable("need a number of 0 or more as their 'tolerance'")
+        if keywords and not isinstance(keywords, dict):
+            raise Unreadable("need an object as their 'kwargs'")
+        if keywords or allowed is not None:
+            cases[number] = replace(cases[number], keywords=as_python(keywords) if keywords else "", tolerance=allowed)
+    return replace(calls, cases=tuple(cases))
 
 
 def preamble_for(calls: Calls) -> str:

@@ -90,6 +90,16 @@ class Shape:
     not_judged: Mapping[str, str] = field(default_factory=dict)
     remarks: Mapping[str, str] = field(default_factory=dict)
 
+    def paths_read_in(self, row: JSONObject) -> list[str]:
+        """The paths, besides those of the tests, that are read in this row. Of alternatives, that is only the first."""
+        parts = (self.id, self.prompt + self.statement, self.starter, self.function, self.preamble, self.reference)
+        present = (
+            [path for path in paths if path.partition(".")[0] in row and first_value(row, [path]) is not None]
+            for paths in (*parts, self.wrong, self.difficulty)
+        )
+        checker = () if self.checker is None else (self.checker.path,)
+        return [*(paths[0] for paths in present if paths), *self.sections, *self.not_judged, *self.remarks, *checker]
+
 
 def _has_any_key(*keys: str) -> Callable[[JSONObject], bool]:
     return lambda row: any(key in row for key in keys)

@@ -94,6 +94,30 @@ def as_json(value: Any) -> str:
         return str(Decimal(value)) if isinstance(value, int) else f"[{', '.join(map(as_json, value))}]"
 
 
+def as_python(value: Any) -> str:
+    """Like `repr`, but only for plain data, and with the same order of a set in every process."""
+    match value:
+        case dict():
+            return "{" + ", ".join(f"{as_python(key)}: {as_python(item)}" for key, item in value.items()) + "}"
+        case list():
+            return f"[{', '.join(map(as_python, value))}]"
+        case tuple():
+            return f"({', '.join(map(as_python, value))}{',' * (len(value) == 1)})"
+        case set():
+            return "{" + ", ".join(sorted(map(as_python, value))) + "}" if value else "set()"
+        case frozenset():
+            return f"frozenset({as_python(set(value))})"
+        case float():
+            return repr(float(value))  # numpy's subclass prints its own name
+        case str():
+            return ascii(str.__str__(value))  # and so does an enum
+        case None | bool() | complex() | bytes():
+            return ascii(value)
+        case int():
+            return as_json(value)  # of any length
+    raise Unreadable(f"hold a value of the type {type(value).__name__}, which is not plain data")
+
+
 def unpickle(packed: str) -> Any:
     """The text or the plain data in a pickle that is compressed with zlib and encoded in base64."""
     with convert_errors(ValueError, zlib.error, to=Unreadable, prefix="are no zipped pickle of plain data in base64"):
@@ -104,16 +128,33 @@ def unpickle(packed: str) -> Any:
         return plain_data(pickled, MAX_UNPACKED_BYTES - len(pickled))
 
 
-def to_plain(value: Any, *, keeps_null: bool = False) -> Any:
-    """Convert a row to plain JSON types: arrays become lists, and keys whose value is null or NaN are dropped."""
+def to_plain(value: Any, *, keeps_null: bool = False, keeps_tuples: bool = False) -> Any:
+    """Convert a row to plain JSON types: arrays become lists, and keys whose value is null or NaN are dropped.
+
+    Tuples stay tuples in a case that is a call, because its function can tell the difference.
+    """
     if isinstance(value, str):
         return value
     if hasattr(value, "tolist"):
         value = value.tolist()
     if isinstance(value, Mapping):
-        items = {key: to_plain(item, keeps_null=keeps_null or key in _TEST_VALUE_KEYS) for key, item in value.items()}
+        keeps_tuples = keeps_tuples or is_call(value)
+        items = {
+            key: to_plain(item, keeps_null=keeps_null or key in _TEST_VALUE_KEYS, keeps_tuples=keeps_tuples)
+            for key, item in value.items()
+        }
         missing = {key for key, item in items.items() if item is None or item != item}  # pandas writes NaN for None
-        if (items.keys() - missing) & {"args", "input"} and items.keys().isdisjoint({"output", "expected_output"}):
+        if (items.keys() - missing) & {"args", "kwargs", "input"} and items.keys().isdisjoint(
+            {"output", "expected_output"}
+        ):
             missing.discard("expected")  # the function returns None
         return {key: item for key, item in items.items() if keeps_null or key in _TEST_VALUE_KEYS or key not in missing}
-    return [to_plain(item, keeps_null=keeps_null) for item in value] if isinstance(value, list | tuple) else value
+    if not isinstance(value, list | tuple):
+        return value
+    plain = [to_plain(item, keeps_null=keeps_null, keeps_tuples=keeps_tuples) for item in value]
+    return tuple(plain) if keeps_tuples and isinstance(value, tuple) else plain
+
+
+def is_call(case: object) -> bool:
+    """Whether a case has halo-forge's own keys for a call."""
+    return isinstance(case, Mapping) and "expected" in case and ("args" in case or "kwargs" in case)

@@ -37,7 +37,10 @@ the lines as they are
 the new lines
 >>>>>>> REPLACE"""
 
-_TextOrList = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
+_TextOrList = Annotated[
+    list[Text],
+    BeforeValidator(lambda value: [value] if isinstance(value, str) else value, json_schema_input_type=str | list[str]),
+]
 TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
 
 

@@ -17,6 +17,7 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from halo_forge._util.files import read_toml, stem
+from halo_forge._util.loader_names import without_function
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.host import local_path
 from halo_forge.models.built_in import MODELS
@@ -255,7 +256,8 @@ def _path_in_folder(key: str, value: object, folder: str) -> object:
         return value
     prefix = next(prefix for prefix in (SCRIPTED, "@", "") if value.startswith(prefix))
     path = os.path.join(folder, local_path(value.removeprefix(prefix)))
-    return prefix + path if os.path.exists(path) or model_directory(Path(path)) else value  # cycle_N_final is no file
+    exists = os.path.exists(without_function(path)) or model_directory(Path(path))  # cycle_N_final is no file
+    return prefix + path if exists else value
 
 
 def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str], folder: str) -> _Entries:

@@ -16,6 +16,7 @@ from itertools import chain, islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
+from halo_forge._util.loader_names import is_loader, without_function
 from halo_forge.errors import ProblemFileError, ResultFileError, UserError, convert_errors, pluralise, quote, quote_path
 from halo_forge.host import local_path
 from halo_forge.problems import (
@@ -35,6 +36,7 @@ from halo_forge.problems.exercism.tracks import TRACKS
 from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
 from halo_forge.problems.keys import Keys
+from halo_forge.problems.loaders import refuse_stored_loader
 from halo_forge.problems.registry import SET_FILE, is_known_set, load, names, set_name
 from halo_forge.problems.selection import Selection
 from halo_forge.problems.task_edits import with_edits
@@ -138,6 +140,8 @@ def _with_later_rounds(result: Result) -> Result:
 
 
 def _is_problem_set(name: str) -> bool:
+    if is_loader(name):  # without running it: a pattern such as results/* may have matched it
+        return True
     with suppress(UserError):
         return bool(load_problems(os.path.abspath(name), limit=1)) if os.path.isfile(name) else is_known_set(name)
     return False
@@ -162,6 +166,8 @@ def _problems_of(result: Result, ids: list[str], read: _Read, spec: ExportSpec, 
     failure: UserError | None = None
     for prompts in chain(named, found):
         try:
+            if spec.prompts is None:
+                refuse_stored_loader(prompts)
             problem_set = _load_matching(result, prompts, ids, read)
         except UserError as error:
             if prompts in named:  # a file that only has the same name may be anything
@@ -190,7 +196,8 @@ def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     """What ``--prompts`` may have been for a set of this name."""
     recorded = os.path.expanduser(local_path(result.run_record.prompts or ""))  # earlier versions stored only the name
     is_fetched = result.run_record.problems.revision is not None  # a missing file must not be sought on the hub
-    if recorded and (is_fetched or os.path.isfile(recorded) or os.path.isdir(recorded)):  # a pipe would block
+    is_stored = os.path.isfile(without_function(recorded)) or os.path.isdir(recorded)  # a pipe would block
+    if recorded and (is_fetched or is_stored):
         yield recorded
     if (match := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
         yield f"{match[1]}:{match[2]}"

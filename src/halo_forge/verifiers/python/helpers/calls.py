@@ -33,21 +33,23 @@ class Calls:
         """`kinds` has ``list``, ``lists``, ``tree``, ``trees`` or nothing for each parameter, and then the result."""
         self._kinds, self._list_node, self._tree_node = kinds, list_node, tree_node
 
-    def agrees(self, arguments: str, expected: str) -> bool:
-        """Call the function with the items of a list, and compare the result. Both are literals."""
+    def agrees(self, arguments: str, expected: str, keywords: str = "", tolerance: float | None = None) -> bool:
+        """Call the function with the items of a list and a dict, and compare the result. All three are literals."""
+        constants = {"inf": math.inf, "nan": math.nan}
+        named = eval(keywords, constants) if keywords else {}
         if self.is_python:
-            wanted, given = eval(f"{expected}, {arguments}", {"inf": math.inf, "nan": math.nan})
+            wanted, given = eval(f"{expected}, {arguments}", constants)
         else:
             wanted, given = json.loads(expected), list(map(with_integer_keys, json.loads(arguments)))
         for position, kind in enumerate(self._kinds[:-1][: len(given)]):
             given[position] = self._built(kind, given[position])
-        kind, result = self._kinds[-1], self._function(*given)
+        kind, result = self._kinds[-1], self._function(*given, **named)
         if self.is_in_place and result is None:
             kind, result = self._kinds[0], given[0]
         got = values_of(kind, result, len(expected))
         if kind and wanted is None:
             wanted = []
-        if not same(got, wanted) and not (self._may_wrap and same(got, [wanted])):
+        if not same(got, wanted, tolerance) and not (self._may_wrap and same(got, [wanted], tolerance)):
             raise AssertionError(f"expected {shown(wanted)}, got {shown(got)}")
         return True
 
@@ -102,16 +104,20 @@ def values_of(kind: str, result: Any, most: int) -> Any:
     return values
 
 
-def same(got: Any, wanted: Any) -> bool:
-    """Whether a result is what JSON makes of the expected one."""
+def same(got: Any, wanted: Any, tolerance: float | None = None) -> bool:
+    """Whether a result is what JSON makes of the expected one. A `tolerance` replaces the default for numbers."""
     if isinstance(wanted, (list, tuple)):
-        return isinstance(got, (list, tuple)) and len(got) == len(wanted) and all(map(same, got, wanted))
+        has_length = isinstance(got, (list, tuple)) and len(got) == len(wanted)
+        return has_length and all(map(same, got, wanted, [tolerance] * len(wanted)))
     if isinstance(wanted, dict):
         if not isinstance(got, dict):
             return False
         named = {key if isinstance(key, str) else json.dumps(key, default=str): item for key, item in got.items()}
         named.update(got)  # a Python literal may have any keys
-        return len(got) == len(wanted) and all(key in named and same(named[key], wanted[key]) for key in wanted)
+        are_same = (key in named and same(named[key], wanted[key], tolerance) for key in wanted)
+        return len(got) == len(wanted) and all(are_same)
+    if tolerance is not None and all(isinstance(one, (int, float)) and abs(one) < 1e308 for one in (got, wanted)):
+        return bool(abs(got - wanted) <= (0 if isinstance(wanted, bool) else tolerance))
     if isinstance(wanted, float) and isinstance(got, (int, float)) and abs(got) < 1e308:
         # A large float that is whole stands for a count, whose neighbours are wrong.
         return math.isclose(got, wanted, rel_tol=1e-12 if wanted.is_integer() else 1e-6, abs_tol=1e-6)

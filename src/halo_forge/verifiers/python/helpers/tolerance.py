@@ -31,4 +31,8 @@ def near(got: Any, wanted: Any, tolerance: float) -> bool:
 def allow_error(tolerance: float) -> None:
     """Make `same` of the helper ``calls`` allow this error, also where it calls itself."""
     usual = globals()["same"]
-    globals()["same"] = lambda got, wanted: is_within(got, wanted, tolerance) or usual(got, wanted)
+
+    def same(got: Any, wanted: Any, of_case: float | None = None) -> bool:
+        return (of_case is None and is_within(got, wanted, tolerance)) or bool(usual(got, wanted, of_case))
+
+    globals()["same"] = same
