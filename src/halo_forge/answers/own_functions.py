@@ -1,4 +1,4 @@
-"""Finds the function to call in a Python answer whose problem does not name one. A tree is ``None`` if it is invalid."""
+"""Finds the function to call in a Python answer whose problem does not name one. A tree is ``None`` if invalid."""
 
 from __future__ import annotations
 

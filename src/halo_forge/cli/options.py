@@ -48,7 +48,7 @@ def output_option(metavar: str, help_text: str, default: str | None = None) -> A
 PROMPTS = set_option(
     "--prompts",
     "-p",
-    help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), a file, or a loader.py.",
+    help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), a file or a loader.",
 )
 KeyOption = Annotated[
     list[str] | None,

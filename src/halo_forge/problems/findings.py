@@ -18,7 +18,7 @@ from halo_forge.errors import closest, pluralise, quote
 from halo_forge.host import shell_quote
 from halo_forge.problems.datasets.unpack import is_source
 from halo_forge.problems.keys import FUNCTION_KEYS, TEST_FIELDS
-from halo_forge.types import Caveat, Problem, TestStyle
+from halo_forge.types import Caveat, Language, Problem, TestStyle
 
 if TYPE_CHECKING:
     from halo_forge.problems.base import Format
@@ -206,8 +206,8 @@ _PLAIN_CALLS = FileFinding(
 )
 _UNCALLED_FUNCTION = FileFinding(
     "values_as_input",
-    "a function's name, but also the key 'comparison', so the cases are standard input",
-    "to call the function, leave that key out with --key comparison=",
+    "a function's name, but cases that are read as standard input",
+    "to call it, write 'tests' in a loader, or in Python leave the key 'comparison' out with --key comparison=",
 )
 _VALUES_AS_INPUT = FileFinding(
     "values_as_input",
@@ -228,7 +228,7 @@ def _may_need_a_harness(problem: Problem) -> bool:
 
 def _unread_comparison(record: Record, problem: Problem) -> str | None:
     """A key of a function's row, or of one of its cases, that seems to say how results are compared."""
-    if problem.calls is None:
+    if problem.calls is None or record.data.keys() >= {"comparison", "tolerance"}:  # those two are read together
         return None
     cases = (case for value in record.data.values() if isinstance(value, list) for case in value)
     items = (item for part in (record.data, *cases) if isinstance(part, dict) for item in part.items())
@@ -238,7 +238,9 @@ def _unread_comparison(record: Record, problem: Problem) -> str | None:
 
 def _has_uncalled_function(record: Record, problem: Problem) -> bool:
     is_unchecked_program = problem.test_style is TestStyle.OUTPUT and problem.solution is None
-    return is_unchecked_program and "comparison" in record.data and any(map(record.data.get, FUNCTION_KEYS))
+    cannot_call = "comparison" in record.data or not (problem.language is Language.PYTHON or problem.other_readings)
+    names = (record.data.get(key) for key in ("entry_point", *FUNCTION_KEYS))
+    return is_unchecked_program and cannot_call and any(name not in (None, "", "main") for name in names)
 
 
 def _has_values_as_input(record: Record, problem: Problem) -> bool:

@@ -74,8 +74,8 @@ def _stub_findings(
         yield set_warnings.STUB_PASSES, weak, set_warnings.STUB_ADVICE
     if unjudged := [verdict for verdict in verdicts if verdict.score is None]:
         why = unjudged[0].detail.partition("\n")[0]
-        what = f"of {len(tried)} that were tried, a stub gets no verdict ({why})"
-        yield what, [tried[verdict.problem_id] for verdict in unjudged], "halo-forge data check tries them all"
+        what = f"a stub gets no verdict ({why})"
+        yield what, [tried[verdict.problem_id] for verdict in unjudged], "halo-forge data check tries all problems"
 
 
 def _takes_stub(problem: Problem) -> bool:

@@ -134,7 +134,7 @@ def test_servers_and_exported_rows_keep_both_readings(judge: Judge) -> None:
     [
         ({"prompt": "f(n), like n * n in JavaScript.", "tests": "assert(f(3)==9)"}, f"```python\n{FUNCTION}```", 1),
         ({"prompt": "Affiche 9, en Python.", "expected_output": "9"}, "```python\nprint(9)\n```", 1),
-        ({"prompt": "f(n), en Lua.", "tests": "assert(f(3) == 9)"}, "```lua\nfunction f(n) end\n```", None),
+        ({"prompt": "f(n), en Lua.", "tests": "assert(f(3) == 9)"}, "```lua\nfunction f(n) end\n```", 0),
     ],
 )
 def test_servers_and_exported_rows_keep_a_doubt_about_the_language(
@@ -175,15 +175,15 @@ def test_a_run_with_only_one_reading_resumes_and_compares(monkeypatch: pytest.Mo
     [
         ({"prompt": "Affiche 9, en Python.", "expected_output": "9"}, "```python\nprint(9)\n```", 1),
         ({"prompt": "Port this Python code to C++.", "expected_output": "9"}, "```python\nprint(9)\n```", 0),
-        ({"prompt": "f(n), en Lua.", "tests": "assert(f(3) == 9)"}, "```lua\nfunction f(n) end\n```", None),
+        ({"prompt": "f(n), en Lua.", "tests": "assert(f(3) == 9)"}, "```lua\nfunction f(n) end\n```", 0),
         ({"prompt": "f(n)", "test_code": "const x = f(3);\nassert.strictEqual(x, 9);"}, "const f = n => 9;", 1),
         ({"prompt": "Écris une fonction.", "language": "c"}, "int f(void) { return 9; }", 1),
-        (OPEN | {"language": "c"}, "int f(int n) { return 9; }", None),
-        (row("", [3], 9, prompt="f(n), en Java."), "```java\nint f(int n) { return 9; }\n```", None),
+        (OPEN | {"language": "c"}, "int f(int n) { return 9; }", 0),
+        (row("", [3], 9, prompt="f(n), en Java."), "```java\nint f(int n) { return 9; }\n```", 0),
         (row("", [3], 9, prompt="f(n), as in Java.", solution=FUNCTION), "```java\nint f(int n) { return 9; }\n```", 0),
     ],
 )
-def test_a_doubt_that_only_prose_could_settle_is_no_failure(
+def test_a_doubt_that_only_prose_could_settle_leaves_no_answer_out(
     judge: Judge, problem: Any, answer: str, score: Any
 ) -> None:
     assert scores(judge, problem, answer) == [score]
@@ -395,6 +395,7 @@ def test_a_run_that_called_a_formula_resumes_and_is_judged_again(monkeypatch: py
     write_answers(a=[FUNCTION])
     with monkeypatch.context() as earlier:
         earlier.setattr("halo_forge.problems.cases.signatures.shown_function", lambda cases: "g")
+        earlier.setattr("halo_forge.problems.cases.signatures.is_from_prose", lambda function, cases: False)
         assert passes(run(samples=1)[0]) == {"a": (1, 0)}
 
     assert passes(run()[0]) == {"a": (2, 2)}
@@ -423,35 +424,47 @@ def test_a_solution_in_prose_is_no_program(judge: Judge) -> None:
 
 
 @pytest.mark.parametrize(
-    ("prompt", "is_guessed"),
+    "prompt",
     [
-        ("F(0) = 0, F(1) = 1, F(n) = F(n-1) + F(n-2). Write a Python function f(n).", False),
-        ("Let `C(n) = n * n`. Write a Python function `f(n)`.", False),
-        ("Let g(n) = n / 2. Write a Python function f(n) that counts how often g applies.", False),
-        ("There is a sequence a(n) = 2 * a(n-1). Write a Python function f(n).", False),
-        ("Write a Python function f(n) without sorted(xs).", False),
-        ("Implement `f(n) = n / g(n)` in Python. You can compute g(n) with a loop.", True),
-        ("Implement f(x) = 2 x sin(x) in Python.", True),
-        ("In Python, f(n) = the number of k for which gcd(k, n) is 1.", True),
-        ("Write f(n) in Python. We need it for g(n) = n / f(n).", False),
-        ("In O(n log(n)) time, compute f(n) in Python.", False),
-        ("In O(sqrt(n)) time, compute f(n) in Python.", False),
-        ("def f(n):\n    # Use g(n).", False),
-        ("Write a Python function f(n) with a helper g(n).", True),
-        ("Write a Python function `lucas`, where f(0) = 2, f(1) = 1 and f(n) = f(n-1) + f(n-2).", True),
-        ("Given `n`, compute f(n) = f(n-1) + n as an `int` in Python.", False),
+        "F(0) = 0, F(1) = 1, F(n) = F(n-1) + F(n-2). Write a Python function f(n).",
+        "Let `C(n) = n * n`. Write a Python function `f(n)`.",
+        "Let g(n) = n / 2. Write a Python function f(n) that counts how often g applies.",
+        "There is a sequence a(n) = 2 * a(n-1). Write a Python function f(n).",
+        "Write a Python function f(n) without sorted(xs).",
+        "Implement `f(n) = n / g(n)` in Python. You can compute g(n) with a loop.",
+        "Implement f(x) = 2 x sin(x) in Python.",
+        "In Python, f(n) = the number of k for which gcd(k, n) is 1.",
+        "Write f(n) in Python. We need it for g(n) = n / f(n).",
+        "In O(n log(n)) time, compute f(n) in Python.",
+        "In O(sqrt(n)) time, compute f(n) in Python.",
+        "def f(n):\n    # Use g(n).",
+        "Write a Python function f(n) with a helper g(n).",
+        "Write a Python function `lucas`, where f(0) = 2, f(1) = 1 and f(n) = f(n-1) + f(n-2).",
+        "Given `n`, compute f(n) = f(n-1) + n as an `int` in Python.",
     ],
 )
-def test_the_tests_call_no_formula_and_a_choice_between_functions_is_shown(prompt: str, is_guessed: bool) -> None:
+def test_the_hashed_function_is_no_formula(prompt: str) -> None:
     problem = read_row(row("", [3], 9, prompt=prompt))
     assert problem.calls is not None
     assert problem.calls.function == "f"
-    assert any("several functions" in what for what, _, _ in findings_in([problem])) == is_guessed
-    assert not list(findings_in([read_row(row("", [3], 9, prompt=prompt, entry_point="f"))]))
+    assert not list(findings_in([problem]))
 
 
-def test_a_request_in_the_sentence_of_an_equation_gets_a_warning() -> None:
-    assert read_row(row("", [3], 9, prompt="Use T(n) = T(n-1) + n to implement f(n) in Python.")).function_is_guessed
+@pytest.mark.parametrize(
+    ("prompt", "key"),
+    [("Given `limit`, add.", "args"), ("Add in range(n).", "args"), ("Add.", "args"), ("Add, with half(n).", "input")],
+)
+def test_without_a_stated_name_the_outermost_function_is_called(judge: Judge, prompt: str, key: str) -> None:
+    right = "def add(a, b): return half(a + b) * 2\ndef half(n): return n / 2\ndef show(n): print(add(n, n))\n"
+    problem = read_row(row(prompt, [1, 3], 4, key))
+    sent = WireProblem.model_validate_json(json.dumps(to_wire(problem))).whole_problem()
+    for copy in (problem, sent, {"ground_truth": ground_truth_of(problem, Limits())}):
+        assert scores(judge, copy, right, right.replace("* 2", "* 3")) == [1, 0]
+
+
+def test_a_program_is_judged_by_its_output_though_the_prompt_mentions_its_function(judge: Judge) -> None:
+    assert scores(judge, row("print f(n) for n = 3", "", "9"), f"{FUNCTION}print(f(3))") == [1]
+    assert scores(judge, row("read n, and print f(n)", "3", "9"), f"{FUNCTION}print(f(2))") == [0]
 
 
 def test_a_program_for_a_recurrence_has_to_print_the_right_output(judge: Judge) -> None:

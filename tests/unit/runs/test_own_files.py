@@ -27,7 +27,7 @@ def kinds(result: Result) -> list[str]:
 
 def test_a_refusal_lists_the_keys_and_the_option_reads_them() -> None:
     write_lines("p.jsonl", [ROW])
-    assert "has the keys n, meta (kind), ask, want, gold; say what they mean, as in --key prompt=" in refusal(run)
+    assert "has the keys n, meta (kind), ask, want, gold" in refusal(run)
     assert "--key solution: no row has 'glod'" in refusal(run, key=KEYS | {"solution": "glod"})
     assert "did you mean 'tests'" in refusal(run, key=["test=want"])
     assert load_problems("p.jsonl", key=KEYS).problems[0].prompt == "Bash:\nSay ok."

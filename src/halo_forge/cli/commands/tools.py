@@ -16,7 +16,7 @@ SetArgument = Annotated[
     str,
     options.path_argument(
         metavar="SET",
-        help="A name from `halo-forge data list`, composed:N, a data set of the hub, a file, a directory, or a loader.py.",
+        help="A name from `halo-forge data list`, composed:N, a data set of the hub, a file, a folder or a loader.",
         autocompletion=completion.problem_sets,
     ),
 ]
