@@ -20,10 +20,10 @@ from halo_forge.answers.extract.code import Code
 from halo_forge.answers.own_functions import functions_to_call, only_defines
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
-from halo_forge.types.calls import called_function, with_called_function
+from halo_forge.types.calls import called_function
 from halo_forge.types.languages import named_languages
 from halo_forge.verifiers.inside.source import UNPARSABLE
-from halo_forge.verifiers.python.harness import with_harness
+from halo_forge.verifiers.python.harness import calling, with_harness
 
 if TYPE_CHECKING:
     from halo_forge.verifiers.base import Verifier
@@ -111,13 +111,13 @@ def _fitting(readings: list[Problem], problem: Problem, sample: Sample) -> list[
 def _with_own_function(reading: Problem, sample: Sample) -> list[Problem]:
     """If only prose names the function, the tests for the functions that the answer itself offers."""
     suite = with_harness(reading) if reading.function_is_guessed else None
-    if suite is None or (guess := called_function(tests := suite.tests or "")) is None:
+    if suite is None or (guess := called_function(suite.tests or "")) is None:
         return [reading]
 
     code = extract_program(reading, sample)
     tree = _parse(reading.program_of(code, sample.form)) if isinstance(code, str) else None
     names = functions_to_call(tree, guess, reading.prompt)
-    return [reading if name == guess else replace(suite, tests=with_called_function(tests, name)) for name in names]
+    return [reading if name == guess else calling(name, suite) for name in names]
 
 
 def reads_stdin(code: str, language: Language) -> bool:

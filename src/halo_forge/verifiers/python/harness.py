@@ -12,12 +12,18 @@ from functools import cache
 from importlib import resources
 
 from halo_forge.types import Problem
-from halo_forge.types.calls import OWN_SUITE_START, Calls
+from halo_forge.types.calls import OWN_SUITE_START, Calls, with_called_function
 
 
 def with_harness(problem: Problem) -> Problem:
     """The problem with a suite in place of its `Problem.calls`."""
     return problem if problem.calls is None else replace(problem, tests=suite_of(problem.calls), calls=None)
+
+
+def calling(function: str, problem: Problem) -> Problem:
+    """A problem `with_harness`, whose suite tests another function. The preamble may have imported one of that name."""
+    preamble = f"{problem.preamble or ''}\nglobals().pop({function!r}, None)\n"
+    return replace(problem, tests=with_called_function(problem.tests or "", function), preamble=preamble)
 
 
 def suite_of(calls: Calls) -> str:
