@@ -276,7 +276,12 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
             records = read_records(stream, source, allows_multiline_object=True)
             return _build(stem(path), path, records, source, selection)
 
-    problems = _prepared(path, lambda: [path], selection, convert)
+    try:
+        problems = _prepared(path, lambda: [path], selection, convert)
+    except ProblemFileError as error:
+        if any(Path(path).glob("*/*")):  # folders in a layout that is not known
+            error.add_note(starter_loader(path))
+        raise
     if path.endswith(".problems.jsonl") and is_of_a_run(path):
         what = f"{quote_path(path)} is a run's shortened copy of its problems, so verdicts may be wrong"
         return replace(problems, warnings=(*problems.warnings, f"{what}; give the set itself."))

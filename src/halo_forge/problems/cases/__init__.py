@@ -58,7 +58,8 @@ def _forms(cases: Cases) -> list[Form]:
         return _in_other_language(cases, cases.language)
 
     must_be_calls = not _may_be_stdin(cases)
-    function = named or signatures.shown_function(cases) or (_ANY_FUNCTION if must_be_calls else None)
+    has_arguments = must_be_calls and not all(isinstance(given, str) for given in cases.inputs)
+    function = named or signatures.shown_function(cases) or (_ANY_FUNCTION if has_arguments else None)
     try:
         calls = operations.forms_of(cases, named) or values.forms_of(cases, function)
     except Unreadable:

@@ -66,7 +66,7 @@ def unread_keys(row: JSONObject, shape: Shape) -> set[str]:
     """The keys of a row, and of its cases, from which neither the prompt nor the tests take anything."""
     tests = tests_of(row, shape)
     read = {path.partition(".")[0] for path in (*tests, *tests.get("", ()), *shape.paths_read_in(row))}
-    read |= {*_JUDGING_OPTION_KEYS, *FUNCTION_KEYS, "category", "concept", "extra_info"}
+    read |= {*_JUDGING_OPTION_KEYS, *FUNCTION_KEYS, "category", "concept", "extra_info", "data_source"}
     read |= {"time_limit", "memory_limit", "memory_limit_bytes"}
     if row.get("cases") is not None:
         read |= _SAMPLING_KEYS
