@@ -279,7 +279,7 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
     try:
         problems = _prepared(path, lambda: [path], selection, convert)
     except ProblemFileError as error:
-        if any(Path(path).glob("*/*")):  # folders in a layout that is not known
+        if os.path.isdir(path) and any(Path(path).glob("*/*")):  # folders in a layout that is not known
             error.add_note(starter_loader(path))
         raise
     if path.endswith(".problems.jsonl") and is_of_a_run(path):

@@ -17,12 +17,8 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from halo_forge._util.files import read_toml, stem
-<<<<<<< HEAD
 from halo_forge._util.loader_names import without_function
-from halo_forge.errors import UserError, did_you_mean, quote, quote_path
-=======
 from halo_forge.errors import MISSING_PROMPTS, UserError, did_you_mean, quote, quote_path
->>>>>>> main
 from halo_forge.host import local_path
 from halo_forge.models.built_in import MODELS
 from halo_forge.models.directories import model_directory
