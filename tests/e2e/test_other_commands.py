@@ -211,3 +211,14 @@ main()
 """
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False, timeout=120)
     assert (done.returncode, done.stderr) == (130, "")
+
+
+def test_data_check_shows_what_the_model_gets_and_proves_only_working_tests(halo: CommandLine) -> None:
+    task = {"language": "python", "prompt": "Return 1.", "tests": "assert one() == 1", "hint": "?"}
+    broken = {"id": "c", "tests": "from shop import one\nassert one() == 1"}
+    halo.write("p.jsonl", task | {"id": "a", "solution": "def one(): return 1"}, task | {"id": "b"}, task | broken)
+
+    answer = halo("data", "check", "p.jsonl")
+    assert answer.status == 3
+    for text in ("must define `one`", "unread keys: 'hint'", "proved: in 1 problem", "not proved: 2 problems (b, c)"):
+        assert text in answer.out

@@ -18,6 +18,7 @@ from halo_forge.errors import closest, pluralise, quote
 from halo_forge.host import shell_quote
 from halo_forge.problems.datasets.unpack import is_source
 from halo_forge.problems.keys import FUNCTION_KEYS, TEST_FIELDS
+from halo_forge.problems.reading import REFERENCE_WORDS
 from halo_forge.types import Caveat, Language, Problem, TestStyle
 
 if TYPE_CHECKING:
@@ -118,7 +119,13 @@ class FindingCollector:
             return
 
         data = record.data
-        self.unread_keys |= self._form.unread_keys(data) - self._named_keys
+        for key in self._form.unread_keys(data) - self._named_keys:
+            self.unread_keys.add(key)
+            if not self._form.is_published and _has_needed_code(key, data.get(key), problem):
+                what = f"the key {quote(key)}, which is not read, though it defines a name that the tests use"
+                advice = "if the model or the tests need that code, write a loader (docs/guide/your-own-problems.md)"
+                self._ids_by_finding[FileFinding("unread_key", what, advice)].add(problem.id)
+
         self._keys_with_remarks.update(key for key in self._form.remarks if data.get(key))
         others = data.keys() - self._known - self._named_keys
         for key in others - self._form.renamed(data).keys() - self._form.read_keys(data):
@@ -214,6 +221,16 @@ _VALUES_AS_INPUT = FileFinding(
     "inputs that look like arguments, but no function to call, so they are standard input",
     "name the function with --key entry_point=KEY, or confirm the reading with --key cases.stdin=input",
 )
+
+
+def _has_needed_code(key: str, value: object, problem: Problem) -> bool:
+    """Whether an unread value may be a signature, a helper of the tests, or the code to repair."""
+    if not isinstance(value, str) or not (names := re.findall(r"(?m)^(?:def|class) (\w+)", value)):
+        return False
+    if value.strip() in problem.prompt or re.search(REFERENCE_WORDS, key):
+        return False
+    tests = problem.tests or ""
+    return any(f"{name}(" in tests and f"def {name}(" not in tests for name in names)
 
 
 def _may_need_a_harness(problem: Problem) -> bool:

@@ -109,7 +109,9 @@ def _blaming_loader(file: Path, source: Source) -> Iterator[None]:
     try:
         yield
     except (Exception, SystemExit) as error:
-        lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(file)]
+        # Python replaces a generator's StopIteration, so only the cause has its line.
+        frames = (frame for one in (error.__cause__, error) if one for frame in traceback.extract_tb(one.__traceback__))
+        lines = [frame.lineno for frame in frames if frame.filename == str(file)]
         if not lines and isinstance(error, SyntaxError):
             lines = [error.lineno]
         place = quote_path(without_function(source.name)) + (f":{lines[-1]}" if lines else "")

@@ -18,6 +18,8 @@ from halo_forge.problems.ground_truth import ground_truth_of
 from halo_forge.problems.projects.keys import ProjectRecord
 from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.merge import merge
+from halo_forge.training.sft import _data_hash
+from halo_forge.training.sft_data import as_problem_set
 from halo_forge.types import Limits
 from halo_forge.types.rows import CallRow, ProjectRow, RunRow
 from support.problem_files import fault
@@ -56,6 +58,7 @@ def test_the_rows_are_hashed_and_imported_data_is_read_again() -> None:
     [
         ("import json\ndef problems():\n    yield json.loads('')", "load.py:3: JSONDecodeError"),
         ("\ndef problems(:", "load.py:2: SyntaxError"),
+        ("def problems():\n    yield next(iter([]))", "load.py:2: RuntimeError"),
         ("raise SystemExit(0)", "load.py:1: SystemExit"),
         ("def problem(): pass", "no function problems()"),
         ("def problems(): pass", "returned NoneType"),
@@ -188,6 +191,17 @@ def test_the_loader_of_a_refusal_needs_only_the_keys() -> None:
 
 def test_unread_keys_are_listed_beside_calls() -> None:
     write_lines(
-        "p.jsonl", [CALLS | {"buggy": "x", "description": "y", "cases": [{"args": [], "expected": 1, "weight": 2}]}]
+        "p.jsonl", [CALLS | {"buggy": RIGHT, "description": "y", "cases": [{"args": [], "expected": 1, "weight": 2}]}]
     )
     assert load_problems("p.jsonl").unread_keys == ("buggy", "cases.weight", "description")
+    assert "'buggy', which is not read" in str(load_problems("p.jsonl").caveats[0])
+
+
+def test_sft_takes_a_loader_and_notices_other_references() -> None:
+    loader(start=f"from pathlib import Path\ndef rows(): yield {ROW} | {{'solution': Path('gold').read_text()}}")
+    hashes = set()
+    for reference in (RIGHT, "f = lambda: 1"):
+        Path("gold").write_text(reference)
+        hashes.add(_data_hash(Path("load.py:rows")))
+    assert len(hashes) == 2
+    assert as_problem_set("load.py:rows") is not None
