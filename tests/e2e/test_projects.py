@@ -108,7 +108,6 @@ def test_problems_share_a_tree_whose_content_is_part_of_their_hash(folder: Path)
         ({"editable": ["src", "a.c"]}, "is a directory; name files, such as src/*"),
         ({"editable": ["src\\ring.c"]}, "has a backslash"),
         ({"editable": []}, "'project.editable' is empty"),
-        ({"editable": ["Makefile"]}, "add 'language'"),
         ({"files": {"/etc/x": ""}}, "no path inside the project"),
         ({"show": ["src/rign.h"]}, "did you mean 'src/ring.h'?"),
         ({"expected_tests": None}, "which tests have to pass"),

@@ -18,7 +18,8 @@ from halo_forge.errors import closest, pluralise, quote
 from halo_forge.host import shell_quote
 from halo_forge.problems.datasets.unpack import is_source
 from halo_forge.problems.keys import FUNCTION_KEYS, TEST_FIELDS
-from halo_forge.types import Caveat, Problem, TestStyle
+from halo_forge.problems.reading import REFERENCE_WORDS
+from halo_forge.types import Caveat, Language, Problem, TestStyle
 
 if TYPE_CHECKING:
     from halo_forge.problems.base import Format
@@ -108,17 +109,27 @@ class FindingCollector:
         self._form = form
         self._known = form.keys | form.remarks.keys()
         self._suggestions: dict[str, str | None] = {}
-        self._ignored_keys: set[str] = set()
+        self.unread_keys: set[str] = set()
         self._keys_with_remarks: set[str] = set()
         self._ids_by_finding: defaultdict[FileFinding, set[str]] = defaultdict(set)
 
     def add(self, record: Record, problem: Problem) -> None:
         """Record the findings and ignored keys of one record, given the problem that was made from it."""
+        if self._form.is_exact:
+            return
+
         data = record.data
+        for key in self._form.unread_keys(data) - self._named_keys:
+            self.unread_keys.add(key)
+            if not self._form.is_published and _has_needed_code(key, data.get(key), problem):
+                what = f"the key {quote(key)}, which is not read, though it defines a name that the tests use"
+                advice = "if the model or the tests need that code, write a loader (docs/guide/your-own-problems.md)"
+                self._ids_by_finding[FileFinding("unread_key", what, advice)].add(problem.id)
+
         self._keys_with_remarks.update(key for key in self._form.remarks if data.get(key))
         others = data.keys() - self._known - self._named_keys
         for key in others - self._form.renamed(data).keys() - self._form.read_keys(data):
-            self._ignored_keys.add(key)
+            self.unread_keys.add(key)
             if data[key] not in (None, "", [], {}) and (finding := self._check_key(key, record, problem)) is not None:
                 self._ids_by_finding[finding].add(problem.id)
         if _may_need_a_harness(problem):
@@ -182,12 +193,15 @@ class FindingCollector:
     def notes(self) -> tuple[str, ...]:
         """Notes for the user: the format's remarks that apply, and the keys that are not read, with suggestions."""
         remarks = tuple(remark for key, remark in self._form.remarks.items() if key in self._keys_with_remarks)
+        if self._form.is_published:
+            return remarks
+
         listed = [
             quote(key) + ("" if (similar := self.similar(key)) is None else f" (did you mean {quote(similar)}?)")
-            for key in sorted(self._ignored_keys)[:MAX_LISTED_KEYS]
+            for key in sorted(self.unread_keys)[:MAX_LISTED_KEYS]
         ]
-        if len(self._ignored_keys) > MAX_LISTED_KEYS:
-            listed.append(f"and {len(self._ignored_keys) - MAX_LISTED_KEYS} more")
+        if len(self.unread_keys) > MAX_LISTED_KEYS:
+            listed.append(f"and {len(self.unread_keys) - MAX_LISTED_KEYS} more")
         return (*remarks, f"keys that are not read: {', '.join(listed)}") if listed else remarks
 
 
@@ -199,14 +213,24 @@ _PLAIN_CALLS = FileFinding(
 )
 _UNCALLED_FUNCTION = FileFinding(
     "values_as_input",
-    "a function's name, but also the key 'comparison', so the cases are standard input",
-    "to call the function, leave that key out with --key comparison=",
+    "a function's name, but cases that are read as standard input",
+    "to call it, write 'tests' in a loader, or in Python leave the key 'comparison' out with --key comparison=",
 )
 _VALUES_AS_INPUT = FileFinding(
     "values_as_input",
     "inputs that look like arguments, but no function to call, so they are standard input",
     "name the function with --key entry_point=KEY, or confirm the reading with --key cases.stdin=input",
 )
+
+
+def _has_needed_code(key: str, value: object, problem: Problem) -> bool:
+    """Whether an unread value may be a signature, a helper of the tests, or the code to repair."""
+    if not isinstance(value, str) or not (names := re.findall(r"(?m)^(?:def|class) (\w+)", value)):
+        return False
+    if value.strip() in problem.prompt or re.search(REFERENCE_WORDS, key):
+        return False
+    tests = problem.tests or ""
+    return any(f"{name}(" in tests and f"def {name}(" not in tests for name in names)
 
 
 def _may_need_a_harness(problem: Problem) -> bool:
@@ -221,7 +245,7 @@ def _may_need_a_harness(problem: Problem) -> bool:
 
 def _unread_comparison(record: Record, problem: Problem) -> str | None:
     """A key of a function's row, or of one of its cases, that seems to say how results are compared."""
-    if problem.calls is None:
+    if problem.calls is None or record.data.keys() >= {"comparison", "tolerance"}:  # those two are read together
         return None
     cases = (case for value in record.data.values() if isinstance(value, list) for case in value)
     items = (item for part in (record.data, *cases) if isinstance(part, dict) for item in part.items())
@@ -231,7 +255,9 @@ def _unread_comparison(record: Record, problem: Problem) -> str | None:
 
 def _has_uncalled_function(record: Record, problem: Problem) -> bool:
     is_unchecked_program = problem.test_style is TestStyle.OUTPUT and problem.solution is None
-    return is_unchecked_program and "comparison" in record.data and any(map(record.data.get, FUNCTION_KEYS))
+    cannot_call = "comparison" in record.data or not (problem.language is Language.PYTHON or problem.other_readings)
+    names = (record.data.get(key) for key in ("entry_point", *FUNCTION_KEYS))
+    return is_unchecked_program and cannot_call and any(name not in (None, "", "main") for name in names)
 
 
 def _has_values_as_input(record: Record, problem: Problem) -> bool:

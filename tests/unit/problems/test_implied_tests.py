@@ -51,11 +51,12 @@ def test_calls_in_another_language_are_refused(judges: Judges, tmp_path: Path) -
     row = {"prompt": ASKS, "language": "c", "cases": CALLS}
     assert "only in Python" in fault(write(tmp_path / "p.jsonl", row | {"entry_point": "same"}))
 
-    # Without that key, a program may have to parse them, so only an answer can show that they are calls.
+    # Without that key, a program may have to parse them, so they are standard input for every answer.
     verdict = judge(
         judges.verifier(Language.C, Limits()), read_row(row), Sample("-", 0, "int same(int x) { return x; }")
     )
-    assert (verdict.score, "only in Python" in verdict.detail) == (None, True)
+    assert verdict.score == 0
+    assert "look like arguments" in str(load_problems(write(tmp_path / "p.jsonl", row)).caveats)
 
 
 HUMANEVAL_X = {
