@@ -31,8 +31,8 @@ def explain_missing_gpu(context: typer.Context) -> None:
         _print([find_devices().missing.get(DeviceKind.GPU)])
 
 
-def _is_requested(context: typer.Context) -> bool:
-    return bool(typed_options(context.params, context).get("hardware_metrics"))
+def _is_requested(context: typer.Context | None) -> bool:
+    return context is not None and bool(typed_options(context.params, context).get("hardware_metrics"))
 
 
 def _print(reasons: Iterable[str | None]) -> None:
