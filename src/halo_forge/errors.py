@@ -123,6 +123,8 @@ class EngineError(HaloForgeError):
 class GenerationStopped(EngineError):
     """No further request may start, as at the spending limit. The answers that are in flight are awaited and kept."""
 
+    user_error: UserError | None = None  # what the run raises after that, if the cause is a mistake such as a wrong key
+
 
 class NeedsNewRun(EngineError):
     """Generating failed for a reason that resuming cannot remove. The message says how to start over."""

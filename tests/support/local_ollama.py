@@ -62,7 +62,7 @@ class Ollama(Server):
             return Act({"error": "the input length exceeds the context length"}, 400)
 
         length = re.search(r"Think for (\d+)", question) if model.repeats or len(self.chats) == 1 else None
-        whole = tokens_of(f"First {prose(int(length[1]) if length else 1)}\n{RIGHT}")
+        whole = tokens_of(f"First {prose(int(length[1]) if length else 60)}\n{RIGHT}")
         rest = whole[done:] if model.continues else whole
         written = rest[: min(body["options"]["num_predict"], context - prompt)]
         counts = {"prompt_eval_count": prompt, "eval_count": len(written)}

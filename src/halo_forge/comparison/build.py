@@ -19,17 +19,17 @@ from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.cut_answers import extremes
 from halo_forge.comparison.failed_by_all import failed_by_all, failed_by_all_note
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
+from halo_forge.comparison.lost_samples import asked_problems, lost_clause, lost_extremes
 from halo_forge.comparison.power import differing, fewest_differing, power
 from halo_forge.comparison.statistics import by_group, difference, holm, score_gaps, widen_interval
 from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
 from halo_forge.results.caveats import caveats_of
-from halo_forge.results.other_tools.trials import lost_trials, with_lost_trials
 from halo_forge.results.revisions import other_revision
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.stages import is_greedy
-from halo_forge.results.tries import AfterTries, counts_after, first_try
+from halo_forge.results.tries import AfterTries, counted_tries, counts_after, first_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate
 
 _Key = TypeVar("_Key")
@@ -62,7 +62,7 @@ def build_comparison(
     if tries != 1:
         rows = tuple(_with_first_and_last_try(row, ids, tries) for row in rows)
     categories = _categories(results, ids, ks[0])
-    if any(result.unfinished is not None for result in results):
+    if any(result.is_partial for result in results):
         # The problems that are judged first are not a random sample, which an interval assumes.
         rows = tuple(map(_without_intervals, rows))
         categories = tuple(replace(category, pass_at_k=_values_only(category.pass_at_k)) for category in categories)
@@ -81,7 +81,7 @@ def build_comparison(
         remarks=(*remarks(results), *failed_by_all_note(failed), *notes),
         failed_by_all=failed,
         forced=tuple(forced),
-        tries=min(map(_counted_tries, results)),
+        tries=min(map(counted_tries, results)),
     )
 
 
@@ -92,20 +92,34 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
     """
     results = {row.result.name: row.result for row in comparison.rows}
     pairs = [pair for pair in comparison.pairs if pair.b == comparison.baseline]
-    candidates = (_gate_result(pair, results, comparison.k, rule, ALPHA / len(pairs) / tests) for pair in pairs)
+    candidates = (_gate_with_lost(pair, results, comparison.k, rule, ALPHA / len(pairs) / tests) for pair in pairs)
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
+
+
+def _gate_with_lost(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, alpha: float) -> Candidate:
+    """The `_gate_result`, which is undecided unless it holds however the lost samples would have ended."""
+    candidate = _gate_result(pair, results, k, rule, alpha)
+    if candidate.why_not is not None:
+        return candidate
+
+    a, b = results[pair.a], results[pair.b]
+    for x, y in lost_extremes(a, b, asked_problems(list(results.values()))):
+        if _gate_result(paired(x, y, k), {a.name: x, b.name: y}, k, rule, alpha).outcome is not candidate.outcome:
+            lost = lost_clause(list(results.values()), (pair.a, pair.b))
+            return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"it depends on {lost}")
+    return candidate
 
 
 def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, alpha: float) -> Candidate:
     """Apply `rule` to one model at the level `alpha`. If that stays undecided, say what data would decide."""
     from halo_forge.comparison import margin  # imports numpy, which most commands do without
 
-    if (overall := pair.difference) is None:
-        return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)
     a, b, ids = results[pair.a], results[pair.b], common_problems(list(results.values()))
     for result in (a, b):  # the longest answers finish last, so missing samples would bias the outcome
-        if any(counts.missing for number, counts in result.all_tries.items() if number <= _counted_tries(result)):
+        if any(counts.missing for number, counts in result.all_tries.items() if number <= counted_tries(result)):
             return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"{result.name} lacks samples; finish its run")
+    if (overall := pair.difference) is None:
+        return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)
     gaps = list(map(fmean, _grouped_gaps(a, b, ids, k)))
 
     is_significant = pair.p_value is not None and pair.p_value <= alpha
@@ -120,14 +134,6 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
     candidate = Candidate(pair.a, rule.outcome(low, high), overall, low, high)
     if _cut_answers_decide(candidate, pair, rule, [_uncorrected_pair(*sides, ids, k) for sides in extremes(a, b)]):
         return Candidate(pair.a, GateOutcome.UNDECIDED, why_not="cut answers could reverse it", depends_on_cut=True)
-    for x, y in _lost_extremes(a, b):
-        at_extreme = _gate_result(paired(x, y, k), {**results, a.name: x, b.name: y}, k, rule, alpha)
-        if at_extreme.outcome is not candidate.outcome:
-            return Candidate(
-                pair.a,
-                GateOutcome.UNDECIDED,
-                why_not="it depends on the lost trials; fix their cause, and repeat the job",
-            )
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return candidate
 
@@ -152,12 +158,6 @@ def _cut_answers_decide(candidate: Candidate, pair: Pair, rule: Rule, at_extreme
     if candidate.outcome is GateOutcome.UNDECIDED:
         return pair.depends_on_cut
     return any(rule.outcome(one.difference or 0, one.difference or 0) is not candidate.outcome for one in at_extremes)
-
-
-def _lost_extremes(a: Result, b: Result) -> list[tuple[Result, Result]]:
-    """The pair as it would be if all lost trials had favoured `a`, and if all had favoured `b`; empty without any."""
-    sides = (True, False) if lost_trials(a) or lost_trials(b) else ()
-    return [(with_lost_trials(a, passed=for_a), with_lost_trials(b, passed=not for_a)) for for_a in sides]
 
 
 def paired(a: Result, b: Result, k: int) -> Pair:
@@ -268,7 +268,7 @@ def _tested_pairs(
     matchups = [(other, base) for other in others] + [
         (a, b) for b, a in combinations(others, 2) if best in (None, a.name, b.name)
     ]
-    unfinished = [result.name for result in results if result.unfinished is not None]
+    unfinished = [result.name for result in results if result.is_partial]
     if unfinished:  # an unfinished run limits the common problems, so even two finished results are not tested
         return tuple(Pair(a.name, b.name, why_not=f"the run of {unfinished[0]} is unfinished") for a, b in matchups)
 
@@ -277,13 +277,14 @@ def _tested_pairs(
     untested = math.comb(sum(result.problems is not None for result in results), 2) - len(p_values)
     corrected = holm(list(p_values.values()), untested)
     not_significant = sum(p_holm > ALPHA for p_holm in corrected) + untested
+    asked = asked_problems(results)
     for index, p_holm in zip(p_values, corrected, strict=True):
         grouped_gaps = _grouped_gaps(*matchups[index], ids, k)
         tested = _with_significance(pairs[index], grouped_gaps, p_holm, not_significant)
         if_uncut = [_uncorrected_pair(*sides, ids, k) for sides in extremes(*matchups[index])]
         if any(_sign(extreme) != _sign(pairs[index]) for extreme in if_uncut):
             tested = replace(_without_verdict(tested, if_uncut), depends_on_cut=True)
-        if_judged = [_uncorrected_pair(*sides, ids, k) for sides in _lost_extremes(*matchups[index])]
+        if_judged = [_uncorrected_pair(*sides, asked, k) for sides in lost_extremes(*matchups[index], asked)]
         # A win has to survive the strictest level of the correction.
         alpha = ALPHA / (len(p_values) + untested)
         if any(_sign(extreme, alpha) != _sign(tested) for extreme in if_judged):
@@ -298,7 +299,7 @@ def _sign(pair: Pair, alpha: float = ALPHA) -> int:
 
 
 def _without_verdict(pair: Pair, at_extremes: Sequence[Pair]) -> Pair:
-    """A pair whose verdict depends on cut answers or lost trials, with an interval that covers their extremes."""
+    """A pair whose verdict depends on cut answers or lost samples, with an interval that covers their extremes."""
     bounds = [0.0, *(bound or 0.0 for one in (pair, *at_extremes) for bound in (one.low, one.high))]
     return replace(pair, distinguishable=False, low=min(bounds), high=max(bounds))
 
@@ -315,13 +316,8 @@ def sample_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
 
 def _observed_counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
     """`sample_counts` as judged: not scaled up, and without the estimated passes of tries that have no verdict."""
-    tries = _counted_tries(result)
+    tries = counted_tries(result)
     return [(count.n, min(count.n, count.passed_within(tries))) for count in _problems(first_try(result), ids)]
-
-
-def _counted_tries(result: Result) -> int:
-    """The number of tries within which a sample has to pass to count in the result's score."""
-    return result.max_tries if isinstance(result, AfterTries) else 1
 
 
 def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:

@@ -15,6 +15,7 @@ from itertools import combinations
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
+from halo_forge.comparison.lost_samples import asked_problems
 from halo_forge.comparison.settings import (
     AGENT_PROMPTS,
     ENGINE,
@@ -143,8 +144,9 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     with_counts = [(result, result.problems) for result in results if result.problems is not None]
     all_ids = dict.fromkeys(name for _, problems in with_counts for name in problems)
     common = common_problems(results)
-    if len(common) < len(all_ids):
-        absent, lacking = next((name, result) for name in all_ids for result, ids in with_counts if name not in ids)
+    asked = set(asked_problems(results) if 0 < len(common) < len(all_ids) else common)  # lost samples are no obstacle
+    if others := [name for name in all_ids if name not in asked]:
+        absent, lacking = next((name, result) for name in others for result, ids in with_counts if name not in ids)
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
         sets = {digest for result in results if (digest := result.run_record.problems.hash)}
         has_other_set = len(sets) > 1 or lacking.run_record.problems.count in range(len(all_ids))
@@ -205,8 +207,10 @@ def _package_differences(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _unfinished_note(results: Sequence[Result]) -> Iterator[str]:
-    if len(results) > 1 and any(result.unfinished is not None for result in results):
+    if len(results) > 1 and any(result.is_partial for result in results):
         yield f"all rates cover only the problems that every run has judged so far: {len(common_problems(results))}"
+    elif len(results) > 1 and (lost := len(asked_problems(results)) - len(common_problems(results))):
+        yield f"all rates leave out {pluralise(lost, 'problem')} for which a run has no verdict"
 
 
 def _too_easy_note(results: Sequence[Result]) -> Iterator[str]:

@@ -63,6 +63,7 @@ class Evidence:
     Attributes:
         is_hopeless: whether more samples of these problems would probably not settle the question.
         depends_on_cut: whether only cut answers keep it from being settled; see `with_cut_answers`.
+        depends_on_lost: the same for samples without a verdict.
     """
 
     look: Look
@@ -71,6 +72,7 @@ class Evidence:
     high: float
     is_hopeless: bool
     depends_on_cut: bool = False
+    depends_on_lost: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,13 +161,24 @@ def with_cut_answers(evidence: Evidence, at_extremes: Sequence[Evidence], questi
     `at_extremes` has the evidence if those of either model had passed. Sampling stops if that reverses the difference,
     because new samples would be cut as often.
     """
+    widened = _unsettled(evidence, at_extremes, question)
+    return evidence if widened is None else replace(widened, depends_on_cut=True)
+
+
+def with_lost_samples(evidence: Evidence, at_extremes: Sequence[Evidence], question: Question) -> Evidence:
+    """Like `with_cut_answers`, for the samples without a verdict."""
+    widened = _unsettled(evidence, at_extremes, question)
+    return evidence if widened is None else replace(widened, depends_on_lost=True)
+
+
+def _unsettled(evidence: Evidence, at_extremes: Sequence[Evidence], question: Question) -> Evidence | None:
     cases = [evidence, *at_extremes]
     low, high = min(case.low for case in cases), max(case.high for case in cases)
     if question.is_settled(low, high) or not question.is_settled(evidence.low, evidence.high):
-        return evidence
+        return None
     differences = [case.difference for case in cases]
     is_hopeless = not question.is_settled(min(differences), max(differences))
-    return replace(evidence, low=low, high=high, is_hopeless=is_hopeless, depends_on_cut=True)
+    return replace(evidence, low=low, high=high, is_hopeless=is_hopeless)
 
 
 def can_settle(question: Question, problems: int, max_samples: int) -> bool:

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 
 import numpy as np
 
 from halo_forge.comparison.build import interim_alpha_share, sample_counts
 from halo_forge.comparison.checks import common_problems
 from halo_forge.comparison.cut_answers import extremes
+from halo_forge.comparison.lost_samples import asked_problems, with_lost
 from halo_forge.comparison.selection import Scores, is_above_0, level, winners_against
 from halo_forge.comparison.types import Comparison, Place
 from halo_forge.metrics import mean_over_sets, pass_at_k
-from halo_forge.results.other_tools.trials import with_lost_trials
 from halo_forge.results.schema import Result
 
 
@@ -24,14 +24,16 @@ def rank(benchmarks: Sequence[Comparison]) -> dict[str, Place]:
     if len(names) < 2 or any(part.unfinished for part in benchmarks):
         return {}
 
-    problems = _Problems(benchmarks)
+    problems = _Problems(benchmarks, common_problems)
     results = {name: [column[name].result for column in columns] for name in names}
     if len(benchmarks) == 1:
         means = {name: columns[0][name].pass_at_k[problems.k] for name in names}
     else:
         means = {name: mean_over_sets(problems.counts(results[name]), problems.k, problems.units) for name in names}
     is_one_pair = len(benchmarks) == 1 and len(names) == 2
-    beaten_by = _verdict_of_pair(benchmarks[0]) if is_one_pair else _beaten(results, problems)
+    beaten_by = (
+        _verdict_of_pair(benchmarks[0]) if is_one_pair else _beaten(results, _Problems(benchmarks, asked_problems))
+    )
 
     keys = {name: -round(mean.value or 0.0, 12) for name, mean in means.items()}  # ties may differ by rounding errors
     ordered = sorted(keys.values())
@@ -44,10 +46,10 @@ def rank(benchmarks: Sequence[Comparison]) -> dict[str, Place]:
 class _Problems:
     """The compared problems of all benchmarks. Its methods take one model's results, in the benchmarks' order."""
 
-    def __init__(self, benchmarks: Sequence[Comparison]) -> None:
+    def __init__(self, benchmarks: Sequence[Comparison], select: Callable[[Sequence[Result]], list[str]]) -> None:
         columns = [[row.result for row in part.rows] for part in benchmarks]
         self.k = benchmarks[0].k
-        self.ids = [common_problems(column) for column in columns]
+        self.ids = [select(column) for column in columns]
 
         # A group is one observation. So is an id that several sets have, as HumanEval and HumanEval+ do.
         counts = (item for column in columns for result in column for item in (result.problems or {}).items())
@@ -57,6 +59,9 @@ class _Problems:
 
     def counts(self, results: Sequence[Result]) -> list[list[tuple[int, int]]]:
         return [sample_counts(result, ids) for result, ids in zip(results, self.ids, strict=True)]
+
+    def with_lost(self, results: Sequence[Result], *, passed: bool) -> list[Result]:
+        return [with_lost(result, ids, passed=passed) for result, ids in zip(results, self.ids, strict=True)]
 
     def scores(self, results: Sequence[Result]) -> Scores:
         """What each observation adds to the sum of the benchmarks' scores."""
@@ -70,15 +75,16 @@ def _verdict_of_pair(comparison: Comparison) -> dict[str, str]:
 
 
 def _beaten(results: Mapping[str, Sequence[Result]], problems: _Problems) -> dict[str, str]:
-    """For each model that is not the best, one that beats it even if its cut answers and lost trials had passed."""
+    """For each model that is not the best, one that beats it however cut answers and lost samples had ended."""
     names = list(results)
-    scores = np.array([problems.scores(own) for own in results.values()])
+    scores = np.array([problems.scores(problems.with_lost(own, passed=False)) for own in results.values()])
     alpha = level(len(names)) * interim_alpha_share(*(result for own in results.values() for result in own))
 
     beaten_by = {}
     for model, name in enumerate(names):
+        if_passed = problems.with_lost(results[name], passed=True)
         for rival in winners_against(model, scores, alpha):
-            at_best = problems.scores(list(map(_at_best, results[name], results[names[rival]])))
+            at_best = problems.scores(list(map(_at_best, if_passed, results[names[rival]])))
             if is_above_0(scores[rival] - at_best, alpha):
                 beaten_by[name] = names[rival]
                 break
@@ -86,5 +92,4 @@ def _beaten(results: Mapping[str, Sequence[Result]], problems: _Problems) -> dic
 
 
 def _at_best(result: Result, rival: Result) -> Result:
-    uncut = next((own for own, other in extremes(result, rival) if other is rival), result)
-    return with_lost_trials(uncut, passed=True)
+    return next((own for own, other in extremes(result, rival) if other is rival), result)

@@ -97,7 +97,7 @@ class Pair:
         groups: the number of independent observations; fewer than `problems` if some of them form groups.
         depends_on_cut: whether the verdict would be another one if the cut answers of a or of b had passed. The results
             are then not distinguishable, and the interval covers those cases.
-        depends_on_lost: the same for the lost trials of another tool's run.
+        depends_on_lost: the same for the samples without a verdict, and the lost trials of another tool's run.
     """
 
     a: str
@@ -239,7 +239,7 @@ class Comparison(Compared):
     @property
     def unfinished(self) -> list[str]:
         """The names of the results whose run is running or stopped. If there are any, nothing is tested or ranked."""
-        return [row.result.name for row in self.rows if row.result.unfinished is not None]
+        return [row.result.name for row in self.rows if row.result.is_partial]
 
     @property
     def trade_offs(self) -> tuple[TradeOff, ...]:

@@ -276,6 +276,7 @@ class Reply(HasUsage):
     refusal: str | None = None
     broken_call_text: str | None = None
     stated_cost: float | None = None
+    listed_cost: float | None = None
 
     @property
     def key(self) -> tuple[str, int]:

@@ -62,16 +62,20 @@ class RequestPool(ABC):
         self._done: queue.SimpleQueue[Reply | BaseException | None] = queue.SimpleQueue()  # `None` wakes the consumer
         self._running_samples = 0
 
-    def samples(self) -> Generator[Reply, None, None]:
+    def samples(self, holds_back: threading.Event | None = None) -> Generator[Reply, None, None]:
         """Yield each sample as soon as it is finished. Errors of the engine and of `requests` are raised here.
 
-        `GenerationStopped` is raised only after the running samples, which are paid for.
+        `GenerationStopped` is raised only after the running samples, which are paid for. While `holds_back` is set,
+        no request starts, so the samples end with the running ones.
         """
         stopped: GenerationStopped | None = None
         try:
             while not self._cancel.is_set():
-                while stopped is None and self._start_next():
-                    pass
+                try:
+                    while stopped is None and not (holds_back and holds_back.is_set()) and self._start_next():
+                        pass
+                except GenerationStopped as error:  # `requests` may test the server
+                    stopped = error
                 if not self._running_samples:
                     if stopped is not None:
                         raise stopped

@@ -10,6 +10,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
+from halo_forge.comparison.lost_samples import lost_clause
 from halo_forge.comparison.types import ALPHA, Comparison, Pair, Place, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
@@ -84,7 +85,7 @@ def headline(comparison: Comparison) -> str:
     if worse and (max(len(worse), len(tied)) > MAX_NAMED or not pairs_agree):
         return f"{text} Not distinguishable from {named_contenders(comparison)}."
     closest = next(row for row in others if row.result.name == tied[0])
-    why = _why_undecided(_pair_of(comparison, best, closest))
+    why = _why_undecided(comparison, _pair_of(comparison, best, closest))
     if not worse:
         return f"{text} Not distinguishable from any of the others, {why}."
     return f"{text} Distinguishable from {', '.join(worse)}; not distinguishable from {', '.join(tied)}, {why}."
@@ -128,7 +129,7 @@ def conclusions(comparison: Comparison) -> Iterator[str]:
         elif pair.depends_on_cut:
             conclusion = "it depends on the answers that were cut."
         elif pair.depends_on_lost:
-            conclusion = "it depends on the lost trials."
+            conclusion = f"it depends on {_lost_in(comparison, pair)}."
         elif not _too_few_problems(pair):
             conclusion = "not distinguishable."
         else:
@@ -191,18 +192,24 @@ def _pair_headline(comparison: Comparison, best: Row, other: Row) -> str:
     if pair.distinguishable:
         by = f"{format_points(gap)} pts at {measure_within_limit(comparison)}"
         return f"{best.result.name} is better than {other.result.name}: {by}."
+    if gap == 0 and pair.depends_on_lost:
+        return f"The data cannot tell which is better, {_why_undecided(comparison, pair)}."
     if gap == 0:
         return f"The data cannot tell which is better: they scored the same at {measure_within_limit(comparison)}."
     return (
         f"The data cannot tell which is better: {best.result.name} came out {format_points(gap)} pts above "
-        f"{other.result.name} at {measure_within_limit(comparison)}, {_why_undecided(pair, 'but')}."
+        f"{other.result.name} at {measure_within_limit(comparison)}, {_why_undecided(comparison, pair, 'but')}."
     )
 
 
-def _why_undecided(pair: Pair, conjunction: str = "because") -> str:
+def _lost_in(comparison: Comparison, pair: Pair) -> str:
+    return lost_clause([row.result for row in comparison.rows], (pair.a, pair.b))
+
+
+def _why_undecided(comparison: Comparison, pair: Pair, conjunction: str = "because") -> str:
     """The end of a headline: why a gap is not shown to be real."""
     if pair.depends_on_lost:
-        return f"{conjunction} the verdict depends on lost trials"
+        return f"{conjunction} the verdict depends on {_lost_in(comparison, pair)}"
     if too_few := _too_few_problems(pair):
         return f"{conjunction} {too_few}"
     return f"{conjunction} on {pluralise(pair.problems or 0, 'problem')} chance alone can cause that"
@@ -233,7 +240,7 @@ def _consequence(pair: Pair, difference: float) -> str:
     if pair.depends_on_cut:
         return "The interval allows for the answers that were cut, and the p-value does not."
     if pair.depends_on_lost:
-        return "The interval allows for the lost trials, and the p-value counts them as failures."
+        return "The interval allows for what was lost, and the p-value does not."
     if pair.look_alpha is not None:  # `benchmark decide` stopped one of the runs
         return "Sampling was stopped by a rule, so this says little about a whole run."
     if pair.problems == 1:
@@ -376,7 +383,7 @@ def _official_rate_cell(row: Row) -> Cell:
 
 def pass_at_k_cell(row: Row, k: int) -> Cell:
     """pass@k with its interval, or why it is unknown."""
-    if row.result.unfinished is not None:
+    if row.result.is_partial:
         return Cell(format_percent(row.pass_at_k[k]), "unfinished")
     if row.pass_at_k[k].value is None and row.samples:
         return Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")

@@ -14,6 +14,7 @@ from halo_forge._util.privacy import without_home
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.interim import Conclusion
+from halo_forge.comparison.lost_samples import lost_clause
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
 from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines, remark_line
@@ -36,6 +37,8 @@ def headline(decision: Decision) -> str:
     if last.depends_on_cut:
         why = f"{cut_clause(results)}, which could explain {difference} pts at {measure}"
         return f"{_claim(decision)}: {why}. {how_to_finish(results)}"
+    if last.depends_on_lost:
+        return f"{_claim(decision)}: it depends on {lost_clause(results, [result.name for result in results])}."
     measure += within_limit(results)
     return f"{_claim(decision)}: {difference} pts at {measure}, {format_bounds(last.low, last.high)}."
 
@@ -71,7 +74,8 @@ def _sentences(decision: Decision) -> list[str]:
         f"after {problems * last.samples} of {limit} samples a model. "
         "The intervals of all looks hold together in 95% of runs.",
     ]
-    if decision.outcome is GateOutcome.UNDECIDED and not decision.looks[-1].depends_on_cut:
+    is_explained = decision.looks[-1].depends_on_cut or decision.looks[-1].depends_on_lost  # by the headline
+    if decision.outcome is GateOutcome.UNDECIDED and not is_explained:
         lines.append(_what_would_settle(decision, has_samples_left=last != final))
     return lines
 

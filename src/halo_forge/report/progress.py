@@ -241,7 +241,10 @@ def _pace(progress: Progress) -> list[str]:
     if progress.spent:
         dollars = partial(format_dollars, digits=2, cents_from=0.1)
         in_all = "" if progress.projected_cost is None else f" of about {dollars(progress.projected_cost)}"
-        parts.append(f"spent {dollars(progress.spent)}{in_all}")
+        estimated = f" ({dollars(progress.spent_estimated)} estimated)" if progress.spent_estimated else ""
+        parts.append(f"spent {dollars(progress.spent)}{estimated}{in_all}")
+    if progress.is_slowed_by_limit:
+        parts.append("slowed by --max-cost")
     if remaining is not None:
         parts.append(f"about {format_seconds(remaining)} left")
     if progress.is_busy:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import accumulate
 
 from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.comparison.lost_samples import lost_counts
 from halo_forge.errors import first_few
 from halo_forge.results.other_tools.trials import lost_trials
 from halo_forge.results.stages import stage_numbers
@@ -32,6 +33,9 @@ def contenders(compared: Comparison | Leaderboard) -> list[str]:
 
 def named_contenders(compared: Comparison | Leaderboard) -> str:
     names = contenders(compared)
-    has_lost = any(lost_trials(row.result) for part in compared.parts for row in part.rows if row.result.name in names)
+    results = (row.result for part in compared.parts for row in part.rows)
+    may_be_best = {name for name, place in compared.ranking.items() if place.may_be_best}
+    lacking = [result for result in results if result.name in may_be_best and lost_counts(result)]
+    lost = "lost trials" if all(map(lost_trials, lacking)) else "lost samples, which resuming their runs finishes"
     fitting = sum(length <= _MAX_CHARS for length in accumulate(map(len, names[:MAX_NAMED])))
-    return first_few(names, max(1, fitting)) + (", allowing for lost trials" if has_lost else "")
+    return first_few(names, max(1, fitting)) + (f", allowing for {lost}" if lacking else "")

@@ -157,7 +157,7 @@ def _protocol(result: Result) -> Iterator[Text]:
 
 
 def _rate_table(result: Result, has_own_ks: bool) -> Table:
-    value_title = "so far" if result.unfinished else "value"
+    value_title = "so far" if result.is_partial else "value"
     table = plain_table("metric", value_title, _INTERVAL_TITLE, "what it means", right_aligned=[1, 2])
     rates = result.rates
     meaning = "the source parses" if result.run_record.problems.languages == ("python",) else "samples that compile"
@@ -173,7 +173,7 @@ def _rate_table(result: Result, has_own_ks: bool) -> Table:
         # No requested k has enough samples, so show pass@1 instead of no score at all.
         counts = [(count.n, count.c) for count in result.problems.values()]
         pass_at_1 = mean_pass_at_k(counts, 1, result.groups_of(result.problems))
-        pass_at_1 = replace(pass_at_1, low=None, high=None) if result.unfinished else pass_at_1
+        pass_at_1 = replace(pass_at_1, low=None, high=None) if result.is_partial else pass_at_1
         table.add_row(*_rate_row("pass@1", 1, pass_at_1, f"chance that a sample {passes}"))
     for k, value in result.pass_at_k.items():
         if value is None and k > 1 and not has_own_ks:
@@ -306,6 +306,9 @@ def _usage_lines(result: Result) -> Iterator[Text]:
         later_costs = [retry.cost for retry in result.later_tries.values() if retry.cost is not None]
         suffix = f", and {format_dollars(sum(later_costs))} for the later tries" if later_costs else ""
         yield Text(f"cost: {about}{_cost(result.cost)}{suffix}{_cost_origin(result.cost, tokens.cached)}")
+    if (spending := result.spending) is not None and spending.estimated:
+        known, estimated = format_dollars(spending.known), format_dollars(spending.estimated)
+        yield Text(f"spent in all: {known} as counted, and an estimated {estimated} for requests without counts")
     if (repeats := result.samples.repeats) and is_verbose():
         yield Text(f"judged once: {pluralise(repeats, 'sample')} repeated a program, and got its verdict")
     phases = [

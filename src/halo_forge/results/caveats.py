@@ -36,6 +36,7 @@ VISIBLE_TESTS = "visible_tests"
 MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE = "allow more with --think-budget", "allow more with --max-tokens"
 _LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
 _HIGH_TEMPERATURE = 1.5
+_NOTABLE_REDRAWN_SHARE = 0.02  # fewer move a score by less than two points
 _ONLY_COMPILED = Caveat("only_compiled", "there are no tests, so answers were only compiled")
 _NEARLY_ALL = 0.7  # of the programs. Some answers print their own examples
 _MAX_LISTED = 3  # a message lists at most this many problems, modules or languages
@@ -341,6 +342,13 @@ def _thought_anyway(run: _JudgedRun) -> Iterator[Caveat]:
         yield _on_samples("thought_anyway", affected, what, "send the server's own switch with --request-field")
 
 
+def _redrawn(run: _JudgedRun) -> Iterator[Caveat]:
+    samples = run.result.samples
+    if samples.redrawn >= max(2, _NOTABLE_REDRAWN_SHARE * samples.total):
+        what = f"{run.share(Affected(samples.redrawn))} broke off and were drawn again, which favours short answers"
+        yield Caveat("redrawn", what, "if a gateway ends long requests, raise its time-out", samples=samples.redrawn)
+
+
 def _filtered(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.filtered).samples:
         what = f"the server's content filter cut or withheld {run.share(affected)}, which counts as a failure"
@@ -600,6 +608,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _context_full,
     _output_cap,
     _thought_anyway,
+    _redrawn,
     _filtered,
     _only_reasoning,
     _perhaps_drafts,

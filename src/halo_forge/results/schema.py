@@ -151,6 +151,8 @@ class SampleCount(_ResultModel):
     """samples with the same program as an earlier sample of the problem, which take its verdict"""
     cut: Count | None = _omitted_if_none()
     """samples that failed because the token limit, a server's cap or the context cut them; loops are not counted"""
+    redrawn: Count = _omitted_if_empty(0)
+    """samples whose answer was drawn again, because an earlier one broke off"""
 
 
 class TokenCount(_ResultModel):
@@ -328,6 +330,15 @@ class Cost(_ResultModel):
         )
 
 
+class RunSpending(_ResultModel):
+    """US dollars for all requests of a run, including those that gave no sample."""
+
+    known: Amount
+    """requests whose tokens the service has counted"""
+    estimated: Amount
+    """requests without counts, such as those that broke off, timed out or were killed"""
+
+
 class HardwareFigures(_ResultModel):
     """Hardware use of a run or of one phase; null if not measured. GB are GiB."""
 
@@ -465,6 +476,8 @@ class Result(_ResultModel):
     samples: SampleCount = SampleCount()
     unscored: Count = 0
     """samples that could not be judged; they are excluded from every rate"""
+    lost: dict[Label, Count] | None = _omitted_if_none()
+    """those of them that the problem is not to blame for, by problem; only if there are unscored samples"""
     missing: Count = 0
     """planned samples that were not generated or judged because the run ended early"""
     unfinished: Unfinished | None = _omitted_if_none()
@@ -482,6 +495,8 @@ class Result(_ResultModel):
     """only if --stop-after-code would have shortened an answer"""
     cost: Cost | None = None
     """null if no prices are known"""
+    spending: RunSpending | None = _omitted_if_none()
+    """only for a run that has paid a server"""
     hardware: Hardware | None = None
     intervals: Intervals = Intervals()
     common_failure: CommonFailure | None = None
@@ -525,12 +540,17 @@ class Result(_ResultModel):
         return self.model_copy(update={"run": record.to_json()})
 
     @property
+    def is_partial(self) -> bool:
+        """Whether its run is unfinished, or has ended early. Its samples are then no random part of all."""
+        return self.unfinished is not None or self.missing > 0
+
+    @property
     def rates(self) -> dict[str, Estimate]:
         """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, ``pass_after_2``, metrics.
 
         The counts are those of the whole result, also for ``bad_edit_rate``, whose value covers only its projects.
         """
-        bounds = self.intervals
+        bounds = Intervals() if self.is_partial else self.intervals
         with_bounds = {
             "pass_rate": (self.pass_rate, bounds.pass_rate),
             "compile_rate": (self.compile_rate, bounds.compile_rate),

@@ -42,6 +42,7 @@ from halo_forge.types import UNCATEGORIZED, Anomaly, FinishReason, JSONObject, O
 from halo_forge.types.episode import LIMIT_ENDINGS, Ending, Episode
 from halo_forge.types.figures import ONLY_STATED_COSTS
 from halo_forge.types.usage import NO_TOKENS, Usage
+from halo_forge.types.verdict import ErrorCause
 
 
 @dataclass(slots=True)
@@ -55,14 +56,18 @@ class _Tally:
     repeats: int = 0
     bad_edits: int = 0
     unscored: int = 0
+    unanswered: int = 0
+    with_unusable_tests: int = 0
     first_index: float = math.inf  # of the samples with a verdict
     first_passed: bool = False
     first_unscored_index: float = math.inf
     limited: Counter[str] = field(default_factory=Counter)
 
-    def add(self, verdict: Verdict) -> None:
+    def add(self, verdict: Verdict, *, is_answered: bool) -> None:
         if verdict.outcome is Outcome.JUDGE_ERROR:
             self.unscored += 1
+            self.unanswered += not is_answered
+            self.with_unusable_tests += verdict.cause is ErrorCause.UNUSABLE_TESTS
             self.first_unscored_index = min(self.first_unscored_index, verdict.index)
             return
         self.n += 1
@@ -72,6 +77,11 @@ class _Tally:
         self.repeats += verdict.same_as is not None
         if verdict.index < self.first_index:
             self.first_index, self.first_passed = verdict.index, verdict.passed
+
+    @property
+    def lost(self) -> int:
+        """The unscored samples that could have had a verdict. If the judge gave none, the problem may be at fault."""
+        return self.unscored - self.with_unusable_tests if self.n else self.unanswered
 
     def count(self, cut: int) -> ProblemCount:
         return ProblemCount(
@@ -96,6 +106,7 @@ class Totals:
     truncated: int = 0
     loops: int = 0
     estimated: int = 0
+    redrawn: int = 0
     unscored_with_tokens: int = 0
     judge_revisions: set[int] = field(default_factory=set)
     digest: VerdictDigest = field(default_factory=VerdictDigest)
@@ -106,6 +117,7 @@ class Totals:
         if judged.verdict.outcome is not Outcome.JUDGE_ERROR:
             self.judge_revisions.add(judged.judge_revision)
             self.digest.add(sample.key, judged.verdict.outcome)
+            self.redrawn += Anomaly.REDRAWN in anomalies
         elif sample.n_tokens:  # nothing is generated for a problem that cannot be judged
             self.unscored_with_tokens += 1
         self.usage += sample.usage
@@ -213,7 +225,7 @@ class Summary:
 
     def add(self, problem: Problem, judged: JudgedSample) -> None:
         """Count a sample of `problem`."""
-        self._tallies[problem.id].add(judged.verdict)
+        self._tallies[problem.id].add(judged.verdict, is_answered=judged.sample.error is None)
         self._totals.add(judged)
         self._spans.add(judged.times)
         self._judging.add(judged.times)
@@ -264,6 +276,7 @@ class Summary:
         solved = sum(tally.passed > 0 for tally in scored)
         thinking_cut = symptoms.only_reasoning.samples + symptoms.only_reasoning_in_full_context
         tokens = totals.tokens(spans.generation_s, thinking_cut, self._episodes.context)
+        lost = {tally.problem.id: tally.lost for tally in tallies if tally.lost}
         notes = hardware_notes(run)
         return Result(
             total=len(scored),
@@ -287,8 +300,10 @@ class Summary:
                 passed=sum(tally.passed for tally in scored),
                 repeats=sum(tally.repeats for tally in scored),
                 cut=symptoms.cut.total(),
+                redrawn=totals.redrawn,
             ),
             unscored=totals.outcomes[Outcome.JUDGE_ERROR],
+            lost=lost if totals.outcomes[Outcome.JUDGE_ERROR] else None,
             missing=wanted - totals.outcomes.total(),
             worst_case_pass_at_1=_worst_case_pass_at_1(tallies, wanted, run.samples),
             outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
@@ -356,6 +371,8 @@ def summarize(
     result = summary.result(ks, record, wanted, metrics=metrics, prices=prices, measured=measured, load_s=load_s)
     official_rate = summary.official_rate(instance_ids(problems.problems))
     result = result.model_copy(update={"after_code": after_code.count(), "swe_bench": official_rate})
+    if result.is_partial:
+        result = result.model_copy(update={"intervals": Intervals(groups=result.intervals.groups)})
     return result.with_caveats(find_caveats(result, problems, summary.symptoms))
 
 

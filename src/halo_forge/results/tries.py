@@ -93,6 +93,11 @@ def first_try(result: Result) -> Result:
     return result.first_try if isinstance(result, AfterTries) else result
 
 
+def counted_tries(result: Result) -> int:
+    """The number of tries within which a sample has to pass to count in the result's score."""
+    return result.max_tries if isinstance(result, AfterTries) else 1
+
+
 def solved_in_any_try(result: Result, tries: int = MAX_TRIES) -> int | None:
     """The problems of which a sample passed within `tries`; ``None`` if the result has no later tries."""
     if not result.later_tries or result.problems is None:
@@ -162,7 +167,8 @@ def with_tries(
     for number in (1, *later_tries):
         counts_so_far = counts_after(counts, number) or {}
         rates[number] = mean_pass_at_k(list(counts_so_far.values()), 1, result.groups_of(counts_so_far))
-    bounds = {number: rate.bounds for number, rate in rates.items()}
+    is_partial = result.is_partial or any(later.missing for later in later_tries.values())
+    bounds = {number: None if is_partial else rate.bounds for number, rate in rates.items()}
 
     later_digests = (str(tallies[number].totals.digest) for number in later_tries)
     revisions = set(result.judge_revisions).union(*(tally.totals.judge_revisions for tally in tallies.values()))

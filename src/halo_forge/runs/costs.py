@@ -11,11 +11,13 @@ from halo_forge.errors import ModelError, UserError
 from halo_forge.models.registry import ENGINES, SERVER, ModelSource
 from halo_forge.models.spending import Spending
 from halo_forge.report.numbers import format_dollars
+from halo_forge.results.schema import Result, RunSpending
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
-from halo_forge.store.spending import SpendingLog, request_costs
+from halo_forge.store.spending import SpendingLog, read_spent
 from halo_forge.types import Prices
+from halo_forge.types.usage import Spent
 
 
 def chosen_prices(given: Prices | None, listed: Prices | None) -> Prices | None:
@@ -46,7 +48,7 @@ def recording(spending: Spending | None, files: RunFiles, prices: Prices | None,
     with closing(SpendingLog(files, prices)) as log:
         with store_errors(files.result):
             is_paid = prices is not None or files.spending.exists()
-            spending.start(prices, limit, request_costs(files, prices) if is_paid else (), log.add)
+            spending.start(prices, limit, read_spent(files, prices) if is_paid else Spent(), log.add)
         yield
 
 
@@ -61,19 +63,30 @@ def remaining_limit(spec: RunSpec, shared_limit: float | None, all_specs: Iterab
     """The limit of one of a command's runs, after what the others have spent."""
     if shared_limit is None or spec.max_cost is None:
         return spec.max_cost
-    spent = sum(_spent(other) for other in all_specs if other.output != spec.output)
+    spent = sum(_spent(other).total for other in all_specs if other.output != spec.output)
     return min(spec.max_cost, max(0.0, shared_limit - spent))
 
 
 def total_text(shared_limit: float, specs: Iterable[RunSpec]) -> str:
-    spent = format_dollars(sum(map(_spent, specs)), cents_from=1)
+    runs = list(map(_spent, specs))
+    spent = format_dollars(sum(run.known for run in runs), cents_from=1)
+    if estimated := sum(run.estimated for run in runs):
+        spent += f" and an estimated {format_dollars(estimated, cents_from=1)}"
     return f"all runs together have spent {spent}, of --max-cost {shared_limit:g}"
 
 
-def _spent(spec: RunSpec) -> float:
+def with_spending(result: Result, files: RunFiles, prices: Prices | None) -> Result:
+    """A result with the totals of its run's ledger, if that has one."""
+    with store_errors(files.result):
+        spent = read_spent(files, prices) if files.spending.exists() else Spent()
+    spending = RunSpending(known=spent.known, estimated=spent.estimated) if spent.total else None
+    return result.model_copy(update={"spending": spending})
+
+
+def _spent(spec: RunSpec) -> Spent:
     files = RunFiles.of(Path(str(spec.output)))
     with store_errors(files.result):
-        return 0.0 if spec.max_cost is None else sum(request_costs(files, spec.prices))
+        return Spent() if spec.max_cost is None else read_spent(files, spec.prices)
 
 
 def is_free(source: ModelSource) -> bool:

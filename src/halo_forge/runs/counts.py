@@ -84,6 +84,12 @@ class Counts:
     _interim_results: tuple[float, InterimResults] | None = None  # cache: (computed at, value)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
+    def follow(self, spending: Spending | None) -> None:
+        """Show `spending` in the progress, and give it the projected total."""
+        self.spending = spending
+        if spending is not None:
+            spending.projected = self.projected_cost
+
     def resumed(self, key: SampleKey, outcome: Outcome, wall_s: float | None) -> None:
         """Count a verdict of an earlier session if it is in `scope`. Call this only before the work starts."""
         if self.scope is None or self.scope.has(key):
@@ -159,20 +165,14 @@ class Counts:
             return None
         return elapsed / done * remaining
 
-    @property
     def projected_cost(self) -> float | None:
         """The run's total spending, if its missing samples cost as much as this session's; ``None`` if too early."""
         remaining = self.to_generate - self.generated_now
-        if (
-            self.spending is None
-            or not self._cost_of_samples
-            or self.generated_now < _SAMPLES_TO_PROJECT
-            or remaining <= 0
-        ):
+        if self.spending is None or not self._cost_of_samples or remaining <= 0:
             return None
         with self._lock:
             of_running_episodes = sum(self._cost_of_steps.values())
-        return self.spending.spent + max(
+        return self.spending.spent.total + max(
             0, remaining * self._cost_of_samples / self.generated_now - of_running_episodes
         )
 
@@ -214,8 +214,10 @@ class Counts:
             playing=playing,
             endings=endings,
             outage_s=outage_s if is_down else None,
-            spent=None if self.spending is None else self.spending.spent,
-            projected_cost=self.projected_cost,
+            spent=None if self.spending is None else self.spending.spent.total,
+            projected_cost=self.projected_cost() if self.generated_now >= _SAMPLES_TO_PROJECT else None,
+            spent_estimated=0.0 if self.spending is None else self.spending.spent.estimated,
+            is_slowed_by_limit=self.spending is not None and self.spending.is_slowing,
         )
 
 

@@ -15,6 +15,7 @@ from halo_forge.errors import HOW_TO_RESUME, NeedsNewRun, PhaseFailed, PhaseNeed
 from halo_forge.problems.task_edits import dropped_tasks
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
+from halo_forge.runs.costs import with_spending
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.failing_references import checking_references, warn_about_set, with_failing_references
 from halo_forge.runs.fields import parse_metrics
@@ -151,6 +152,7 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
         load_s=store.record.model.load_time if is_whole else None,
     )
     result = add_tries(_with_options(result, spec), problems, store, work.prices)
+    result = with_spending(result, store.files, work.prices)
     return with_failing_references(result, work.judging, spec, session.listener)
 
 

@@ -25,10 +25,10 @@ from itertools import groupby
 from typing import NamedTuple, Protocol
 from weakref import WeakValueDictionary
 
-from halo_forge.errors import Cancelled, EngineError, HaloForgeError, UserError
+from halo_forge.errors import Cancelled, EngineError, GenerationStopped, HaloForgeError, UserError
 from halo_forge.models.base import GenerationRequest, Sampler
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
-from halo_forge.types import Outcome, Problem, Sample, SampleKey, Turn, Verdict
+from halo_forge.types import Anomaly, Outcome, Problem, Sample, SampleKey, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.verdict import judge, why_unanswered
 
@@ -111,7 +111,7 @@ class Pipeline:
         if self._error is None and self.cancel.is_set():  # Ctrl-C may also be why the engine failed
             raise Cancelled("stopped")
         if (error := self._error or self._engine_error) is not None:
-            raise error
+            raise (error.user_error or error) if isinstance(error, GenerationStopped) else error
 
     def _forget_old_failures(self) -> None:
         failures, oldest = self._latest_failures, time.monotonic() - _BEFORE_STOP_S
@@ -124,7 +124,7 @@ class Pipeline:
     def _generate_all(self, generate: Callable[[], Iterator[Sample]]) -> None:
         started = time.time()
         try:
-            for sample in generate():
+            for sample in map(self._marked_if_redrawn, generate()):
                 times = Times(generation_started_at=started, generated_at=time.time())
                 self.store.add_generated(sample, times)
                 self.observer.generated(sample)
@@ -136,6 +136,12 @@ class Pipeline:
             self._error = self._error or error
         finally:
             self._generating.clear()
+
+    def _marked_if_redrawn(self, sample: Sample) -> Sample:
+        """The engine knows only of the answers that broke off in this session."""
+        anomalies = sample.anomalies or ()
+        lacks_mark = sample.key in self.store.broken_keys and Anomaly.REDRAWN not in anomalies
+        return replace(sample, anomalies=(*anomalies, Anomaly.REDRAWN)) if lacks_mark else sample
 
     def _put(self, generated: GeneratedSample) -> bool:
         while not self._stopped():

@@ -80,7 +80,8 @@ class LaterTries:
         return None
 
     def _run_round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> EngineError | None:
-        counts = Counts(len(failures), try_number=number, outage_s=self.outage_s, spending=self.spending)
+        counts = Counts(len(failures), try_number=number, outage_s=self.outage_s)
+        counts.follow(self.spending)
         for stored in store.read_judged():
             if stored.sample.key in failures:
                 counts.resumed(stored.sample.key, stored.verdict.outcome, stored.verdict.wall_s)

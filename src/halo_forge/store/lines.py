@@ -127,6 +127,7 @@ class GeneratedLine(msgspec.Struct, frozen=True, kw_only=True):
     cached_tokens: int | None = None
     cache_write_tokens: int | None = None
     stated_cost: float | None = None
+    listed_cost: float | None = None
     refusal: str | None = None
     episode: Episode | None = None
     times: Times
@@ -163,6 +164,7 @@ _FIELD_NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kin
 _OPTIONAL_FIELDS = frozenset(
     {"think_tokens", "token_ids", "reasoning", "model", "anomalies", "error", "case", "stdout", "program", "same_as"}
     | {"feedback", "errors", "cause", "cached_tokens", "cache_write_tokens", "stated_cost", "refusal", "episode"}
+    | {"listed_cost"}
 )
 
 

@@ -30,7 +30,7 @@ from halo_forge.store.lines import (
     encode_generated,
     intact_lines,
 )
-from halo_forge.types import Outcome, SampleKey, SampleKeys
+from halo_forge.types import Anomaly, Outcome, SampleKey, SampleKeys
 from halo_forge.types.episode import Ending, Episode
 from halo_forge.version import JUDGE_REVISION
 
@@ -85,6 +85,7 @@ class StoredProgress:
 
     judged: SampleKeys = field(default_factory=SampleKeys)
     waiting: SampleKeys = field(default_factory=SampleKeys)
+    broken: SampleKeys = field(default_factory=SampleKeys, kw_only=True)  # their answers broke off in every attempt
     session: int = 0
     verdicts: VerdictIndex = field(default_factory=VerdictIndex)
     endings: dict[SampleKey, Ending] = field(default_factory=dict)
@@ -138,6 +139,8 @@ def peek(files: RunFiles, on_verdict: OnVerdict = lambda *_: None) -> StoredProg
         progress.add_ending(generated.sample.key, generated.sample.episode)
         if generated.sample.error is None:
             progress.waiting.add(generated.sample.key)
+        elif Anomaly.REDRAWN in (generated.sample.anomalies or ()):
+            progress.broken.add(generated.sample.key)
     progress.waiting = SampleKeys(progress.waiting - progress.judged)
     return progress
 

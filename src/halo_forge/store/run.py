@@ -77,6 +77,7 @@ class RunStore(Closeable):
         session: number of this session: one above the highest session that left a sample.
         judged_keys, waiting_keys: the judged and the waiting samples. These are the store's own sets: do not keep or
             change them.
+        broken_keys: the samples that an earlier session gave up, because their answers broke off.
         endings: how the stored episodes ended.
         cut: the start of each missing sample that a lower token limit has cut.
         has_written_problems: whether this session has called `write_problems`.
@@ -94,6 +95,7 @@ class RunStore(Closeable):
         self.has_written_problems = False
         self.judged_keys = progress.judged
         self.waiting_keys = progress.waiting
+        self.broken_keys = progress.broken
         self._progress = progress
         self._waiting_at_start = SampleKeys(progress.waiting)
         self._unanswered = SampleKeys()  # samples of this session that have a server's error instead of a text

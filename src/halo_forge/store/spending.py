@@ -1,4 +1,7 @@
-"""``x.spending.jsonl``: the tokens of every paid request of a run, including those that gave no sample."""
+"""``x.spending.jsonl``: the tokens of every paid request of a run, including those that gave no sample.
+
+A request gets a line with an estimate when it starts, and a line that replaces it when it ends.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from halo_forge.store.reopening import stored_samples
 from halo_forge.store.steps import decode_step
 from halo_forge.types import Prices
 from halo_forge.types.figures import ONLY_STATED_COSTS
-from halo_forge.types.usage import Usage
+from halo_forge.types.usage import Charge, Spent, Usage
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,15 +25,39 @@ class _Line:
 
     usage: Usage
     usd: float | None
+    request: str | None = None  # up to version 1.6, each request had only one line
+    estimated: bool = False
 
 
 _decode = partial(decode_as, _Line)
 
 
-def request_costs(files: RunFiles, prices: Prices | None) -> Iterator[float]:
-    """The US dollars of each request so far. Without `prices`, they are the recorded ones."""
-    for line in intact_lines(files.spending, _decode) if files.spending.exists() else _unrecorded(files):
-        yield (line.usd if prices is None else prices.cost(line.usage)) or 0.0
+def read_spent(files: RunFiles, prices: Prices | None) -> Spent:
+    """What a run has spent so far. Without `prices`, the recorded costs count."""
+    spent = Spent()
+    for line in _last_lines(files) if files.spending.exists() else _unrecorded(files):
+        spent = spent.plus(_cost(line, prices) or 0.0, is_estimate=line.estimated)
+    return spent
+
+
+def _last_lines(files: RunFiles) -> Iterator[_Line]:
+    """The last line of each request."""
+    estimates: dict[str | None, _Line] = {}
+    for line in intact_lines(files.spending, _decode):
+        if line.estimated:
+            estimates[line.request] = line
+        else:
+            estimates.pop(line.request, None)
+            yield line
+    yield from estimates.values()
+
+
+def _cost(line: _Line, prices: Prices | None) -> float | None:
+    if prices is None:
+        return line.usd
+    # Listed prices change with the hour, so a line of version 1.6 keeps those of its own.
+    has_own_price = prices.source == "genai-prices" and line.usage.listed is None and line.usd is not None
+    return line.usd if has_own_price else prices.cost(line.usage)
 
 
 def _unrecorded(files: RunFiles) -> Iterator[_Line]:
@@ -56,19 +83,21 @@ class SpendingLog:
         self._is_closed = False
         disk.repair_tail(files.spending, _decode)
 
-    def add(self, usage: Usage) -> None:
+    def add(self, charge: Charge) -> None:
         if self._is_closed:  # a cancelled request may outlive the run
             return
-        if not self._exists and (self._prices is not None or usage.dollars):
-            disk.atomic_write(self._files.spending, (self._encode(line.usage) for line in _unrecorded(self._files)))
+        if not self._exists and (self._prices is not None or charge.usage.dollars):
+            earlier = (Charge(None, line.usage) for line in _unrecorded(self._files))
+            disk.atomic_write(self._files.spending, map(self._encode, earlier))
             self._exists = True
         if self._exists:
-            self._appender.append(self._encode(usage))
+            self._appender.append(self._encode(charge))
 
     def close(self) -> None:
         self._is_closed = True
         self._appender.close()
 
-    def _encode(self, usage: Usage) -> bytes:
-        counts = {name: value for name, value in asdict(usage).items() if value is not None}
-        return encode_line({"usage": counts, "usd": (self._prices or ONLY_STATED_COSTS).cost(usage)})
+    def _encode(self, charge: Charge) -> bytes:
+        counts = {name: value for name, value in asdict(charge.usage).items() if value is not None}
+        usd = (self._prices or ONLY_STATED_COSTS).cost(charge.usage)
+        return encode_line({"usage": counts, "usd": usd, "request": charge.request, "estimated": charge.is_estimate})

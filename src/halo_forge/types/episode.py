@@ -140,7 +140,7 @@ class Step(HasUsage):
         is_cut: whether the reply reached the token limit.
         n_tokens, prompt_tokens, think_tokens: as in `halo_forge.types.Sample`, for this reply alone.
         cached_tokens: the prompt tokens that came from the engine's cache.
-        cache_write_tokens, stated_cost, model, anomalies: as in `halo_forge.types.Sample`.
+        cache_write_tokens, stated_cost, listed_cost, model, anomalies: as in `halo_forge.types.Sample`.
         echo: fields of the reply that must be sent back to the server in later requests, such as thinking signatures.
             A sample keeps them only if its episode can be continued.
         duration_s: the elapsed time of the request and of the commands; ``None`` in the runs of earlier releases.
@@ -170,6 +170,7 @@ class Step(HasUsage):
     request: StoredRequest | None = field(default=None, repr=False)
     rejected_calls: str | None = None
     stated_cost: float | None = None
+    listed_cost: float | None = None
 
     @property
     def is_withheld(self) -> bool:

@@ -130,6 +130,8 @@ class Progress:
         endings: how the episodes so far ended, with their counts, including those of earlier sessions.
         outage_s: for how long the model's server has been down. Meanwhile the speed and the time left are ``None``.
         spent, projected_cost: the US dollars that the run has spent at a server, and an estimate for its end.
+        spent_estimated: the part of `spent` for requests without counts.
+        is_slowed_by_limit: whether requests wait because of the spending limit.
     """
 
     total: int
@@ -148,6 +150,8 @@ class Progress:
     outage_s: float | None = None
     spent: float | None = None
     projected_cost: float | None = None
+    spent_estimated: float = 0.0
+    is_slowed_by_limit: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -98,6 +98,8 @@ class Prices:
         """US dollars for some tokens; ``None`` if the prompt or the generated tokens were not counted."""
         if self.yields_to_stated(usage):
             return usage.dollars
+        if self.source == "genai-prices" and usage.listed is not None:
+            return usage.listed
         if usage.prompt is None or usage.completion is None or self.source == "replies":
             return None
         read, written = usage.cached or 0, usage.cache_write or 0

@@ -58,6 +58,7 @@ class Anomaly(StrEnum):
     OUTPUT_CAP = "output_cap"  # the server's cap on output ended the answer before the token limit did
     THOUGHT_ANYWAY = "thought_anyway"  # the model thought although thinking was switched off
     TOKENS_ESTIMATED = "tokens_estimated"  # the stream was closed before the server had sent its token counts
+    REDRAWN = "redrawn"  # an earlier answer for this sample broke off
 
 
 @loads_older_pickles
@@ -82,6 +83,7 @@ class Sample(HasUsage):
         cache_write_tokens: the prompt tokens that a service wrote to its cache, and charges more for.
         refusal: the error message with which the server kept refusing this answer, or the next step of this episode.
         stated_cost: the US dollars that the service says it has charged.
+        listed_cost: the US dollars at the provider's listed prices for this request's length and time.
     """
 
     problem_id: str
@@ -104,6 +106,7 @@ class Sample(HasUsage):
     cache_write_tokens: int | None = None
     refusal: str | None = None
     stated_cost: float | None = None
+    listed_cost: float | None = None
 
     @property
     def key(self) -> SampleKey:

@@ -24,6 +24,7 @@ class UsageFields(TypedDict):
     cached_tokens: int | None
     cache_write_tokens: int | None
     stated_cost: float | None
+    listed_cost: float | None
 
 
 @loads_older_pickles
@@ -35,6 +36,7 @@ class Usage:
         thinking: the part of `completion` that is thinking.
         cached, cache_write: the parts of `prompt` that came from a cache, and that were written to one.
         dollars: their cost, if the service has stated it.
+        listed: their cost at the provider's listed prices for each request's own length and time.
     """
 
     prompt: int | None = None
@@ -43,6 +45,7 @@ class Usage:
     cached: int | None = None
     cache_write: int | None = None
     dollars: float | None = None
+    listed: float | None = None
 
     def __add__(self, other: Usage) -> Usage:
         """A sum is unknown if either term is. Cache counts are the exception, because servers omit them when 0."""
@@ -52,7 +55,8 @@ class Usage:
             _if_both_known(self.thinking, other.thinking),
             _if_one_known(self.cached, other.cached),
             _if_one_known(self.cache_write, other.cache_write),
-            _stated_sum(self, other),
+            _cost_sum((self.dollars, self), (other.dollars, other)),
+            _cost_sum((self.listed, self), (other.listed, other)),
         )
 
     def fields(self) -> UsageFields:
@@ -64,10 +68,37 @@ class Usage:
             cached_tokens=self.cached,
             cache_write_tokens=self.cache_write,
             stated_cost=self.dollars,
+            listed_cost=self.listed,
         )
 
 
 NO_TOKENS = Usage(0, 0, 0)
+
+
+@dataclass(frozen=True, slots=True)
+class Charge:
+    """An entry of a run's ledger. It replaces an earlier one with the same `request`."""
+
+    request: str | None
+    usage: Usage
+    is_estimate: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Spent:
+    """The US dollars of some paid `requests`: those that were counted, and those that had to be estimated."""
+
+    known: float = 0.0
+    estimated: float = 0.0
+    requests: int = 0
+
+    @property
+    def total(self) -> float:
+        return self.known + self.estimated
+
+    def plus(self, dollars: float, *, is_estimate: bool) -> Spent:
+        known, estimated = (0.0, dollars) if is_estimate else (dollars, 0.0)
+        return Spent(self.known + known, self.estimated + estimated, self.requests + (dollars > 0))
 
 
 def total_usage(parts: Iterable[HasUsage]) -> Usage:
@@ -86,6 +117,7 @@ class HasUsage:
     cached_tokens: int | None
     cache_write_tokens: int | None
     stated_cost: float | None
+    listed_cost: float | None
 
     @property
     def usage(self) -> Usage:
@@ -97,6 +129,7 @@ class HasUsage:
             self.cached_tokens,
             self.cache_write_tokens,
             self.stated_cost,
+            self.listed_cost,
         )
 
 
@@ -108,10 +141,11 @@ def _if_one_known(one: int | None, other: int | None) -> int | None:
     return other if one is None else one + (other or 0)
 
 
-def _stated_sum(one: Usage, other: Usage) -> float | None:
-    """A request that generated nothing needs no stated cost."""
-    if one.dollars is None:
-        return other.dollars if one.completion == 0 else None
-    if other.dollars is None:
-        return one.dollars if other.completion == 0 else None
-    return one.dollars + other.dollars
+def _cost_sum(one: tuple[float | None, Usage], other: tuple[float | None, Usage]) -> float | None:
+    """The sum of two costs, each with its tokens. A request that generated nothing needs no cost."""
+    (cost, usage), (other_cost, other_usage) = one, other
+    if cost is None:
+        return other_cost if usage.completion == 0 else None
+    if other_cost is None:
+        return cost if other_usage.completion == 0 else None
+    return cost + other_cost

@@ -164,12 +164,13 @@ def test_other_problems_are_refused() -> None:
     assert line == "different problems under the same ids: 1 of 3 (p1)"
 
 
-def test_a_problem_that_could_not_be_judged_is_said_so() -> None:
-    (found,) = obstacles([result("a", PAIRS), changed(result("b", PAIRS[:2]), unscored=4)])
+def test_a_missing_problem_is_an_obstacle_and_a_lost_one_is_not() -> None:
+    assert not obstacles([result("a", PAIRS), changed(result("b", PAIRS[:2]), unscored=4)])
+    (found,) = obstacles([result("a", PAIRS), changed(result("b", PAIRS[:2]), missing=4)])
     assert found.endswith("(p2 is not in b.json, where 4 samples are missing or not judged; run its command again)")
 
     scored = {name: value for name, value in RUN.items() if name != "sampling"}
-    (found,) = obstacles([result("a", PAIRS, scored), changed(result("b", PAIRS[:2], scored), unscored=4)])
+    (found,) = obstacles([result("a", PAIRS, scored), changed(result("b", PAIRS[:2], scored), missing=4)])
     assert found.endswith("missing or not judged; its samples may also lack that problem)")
 
 

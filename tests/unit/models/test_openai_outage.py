@@ -10,13 +10,14 @@ from contextlib import closing
 
 import pytest
 
-from halo_forge.errors import EngineError
+from halo_forge.errors import EngineError, GenerationStopped
 from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed
 from halo_forge.models.remote.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample
+from support.asking import ask, problems
 from support.serving import Act, Body, End, Server, answer, error, serving
 
 PROBLEMS = [Problem(f"p/{n}", f"Task {n}.", Language.PYTHON) for n in range(100)]
@@ -110,3 +111,10 @@ def test_a_server_that_is_gone_for_good() -> None:
             came.extend(samples)
     assert 50 <= len(came) < 1000
     assert len({sample.key for sample in came}) == len(came)
+
+
+def test_a_rate_limit_that_never_ends_is_tested_by_one_request_at_a_time() -> None:
+    retry = RetryPolicy(timeout_s=60, max_outage_s=0.5, first_delay_s=0.02, max_delay_s=0.02)
+    with serving(lambda *_: error(429, "capped")) as server, pytest.raises(GenerationStopped, match="capped"):
+        ask(server, problems(16), retry=retry)
+    assert len(server.asked) <= 4 * 16 + 50  # a pause takes at least 0.01 s

@@ -196,7 +196,19 @@ def test_anthropic_without_room_for_thinking_says_so() -> None:
 
 def test_an_effort_that_anthropic_would_ignore_is_refused() -> None:
     with running(SERVICES["Anthropic"]) as server, pytest.raises(ModelError, match="ignores --reasoning-effort"):
-        OpenAIEngine(parse_address(server.url, {}), SamplingSettings(reasoning_effort="high"), key=KEY)
+        OpenAIEngine(
+            parse_address(server.url.replace("#", "/chat/completions#"), {}),
+            SamplingSettings(reasoning_effort="high"),
+            key=KEY,
+        )
+
+
+def test_claudes_single_answers_get_their_effort_through_the_messages_api() -> None:
+    pages = {"/v1/models": {"data": [{"id": "tiny", "type": "model", "display_name": "Tiny"}]}}
+    message = {"type": "message", "content": [{"type": "text", "text": "ok"}], "stop_reason": "end_turn"}
+    with serving(lambda *_: Act(message), pages=pages, paths=("/v1/messages",)) as server:
+        ask(server, reasoning_effort="low")
+    assert [asked.body["output_config"] for asked in server.asked] == [{"effort": "low"}]
 
 
 def test_the_reason_for_a_refused_thinking_switch_is_shown() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import random
@@ -16,7 +17,7 @@ import pytest
 from halo_forge.errors import EngineError
 from halo_forge.models.remote.listed_prices import published_prices, service_prices
 from halo_forge.models.remote.token_counts import read_usage
-from halo_forge.models.spending import Spending
+from halo_forge.models.spending import Booking, Spending
 from halo_forge.report.plan_text import full_text
 from halo_forge.runs.experiments.decide import decide
 from halo_forge.runs.experiments.decide_settings import DecideSettings
@@ -26,7 +27,7 @@ from halo_forge.solvers.program.spending import within_limit
 from halo_forge.training.spec import RaftSettings
 from halo_forge.types import Prices, Sample
 from halo_forge.types.events import Progress, ignore
-from halo_forge.types.usage import Usage
+from halo_forge.types.usage import Spent, Usage
 from support.running import RIGHT, WRONG, passes, plan, read_json, refusal, run, write_problems
 from support.serving import Act, Body, delta, error, prompt_of, serving, stream
 
@@ -141,11 +142,12 @@ def test_credit_that_pays_for_a_lower_token_limit_is_used() -> None:
 
 def test_a_programs_episode_is_finished_but_the_next_one_does_not_start() -> None:
     spending = Spending()
-    spending.start(Prices(0, 100), 0.05, (), ignore)
+    spending.start(Prices(0, 100), 0.05, Spent(), ignore)
 
     def play(*_: object) -> Sample:
-        spending.charge(Usage(0, 1000))
-        spending.check_retry()
+        for _ in range(2):
+            asyncio.run(spending.book(booking := Booking(Usage(0, 1000)), turns=1))
+            spending.settle(booking, booking.most)
         return Sample("a", 0, "done", n_tokens=1000, prompt_tokens=0)
 
     limited = within_limit(play, spending, threading.Event())

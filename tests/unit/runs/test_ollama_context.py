@@ -43,9 +43,10 @@ def test_cut_answers_end_as_they_would_in_the_whole_context(continues: bool) -> 
     assert contexts == [4096, 8192, 16_384]
 
 
-def test_an_answer_that_can_be_neither_continued_nor_repeated_still_counts() -> None:
+def test_an_answer_that_can_be_neither_continued_nor_repeated_counts_as_drawn_again() -> None:
     (sample,), _ = answers(Model(continues=False, repeats=False), task(5000))
     assert (sample.error, sample.text.endswith(RIGHT.rstrip())) == (None, True)
+    assert sample.anomalies == (Anomaly.REDRAWN,)
 
 
 @pytest.mark.parametrize(("tokens", "first"), [(5000, 4096), (12_000, 8192)])

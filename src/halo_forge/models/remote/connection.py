@@ -21,6 +21,7 @@ from halo_forge.version import __version__
 LIBRARY = f"aiohttp {aiohttp.__version__}"
 _SOCKS_ERRORS = (aiohttp_socks.ProxyError, aiohttp_socks.ProxyConnectionError, aiohttp_socks.ProxyTimeoutError)
 ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError, EOFError, *_SOCKS_ERRORS)
+CONNECT_ERRORS = (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError)
 
 _CONNECT_TIMEOUT_S = 10.0
 _KEEP_ALIVE_S = 4.0  # uvicorn closes an idle connection after five seconds

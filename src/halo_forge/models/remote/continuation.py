@@ -81,13 +81,20 @@ class Continuation:
         else:
             draft = await self._continued(prompt, written, budget)
             drafts = [draft or await self._not_continued(prompt, written, budget)]
-        return [await self._finished(prompt, draft, replace(budget)) for draft in drafts]
+
+        replies = []
+        for draft in drafts:
+            reply = await self._finished(prompt, draft, own := replace(budget))
+            if own.has_broken_off:
+                reply = replace(reply, anomalies=(*(reply.anomalies or ()), Anomaly.REDRAWN))
+            replies.append(reply)
+        return replies
 
     async def _finished(self, prompt: Prompt, draft: Draft, budget: Budget) -> Reply:
         while draft.reply.finish_reason is FinishReason.LENGTH and (draft.may_be_longer or draft.may_continue):
             cut = draft.reply
             if draft.has_outgrown_context:
-                draft = await self._in_longer_context(prompt, cut)
+                draft = await self._in_longer_context(prompt, cut, budget)
                 continue
 
             budget.last_failure = "the first one was cut before the run's token limit, and could not be finished"
@@ -101,7 +108,7 @@ class Continuation:
             draft = again
         return draft.reply
 
-    async def _in_longer_context(self, prompt: Prompt, cut: Reply) -> Draft:
+    async def _in_longer_context(self, prompt: Prompt, cut: Reply, budget: Budget) -> Draft:
         """Finish an answer that our own short context has cut. That uses up none of the sample's attempts."""
         if cut.n_tokens and (continued := await self._continued(prompt, cut, self._requester.new_budget())):
             return continued
@@ -109,6 +116,7 @@ class Continuation:
         # The same seed nearly always repeats the answer. If no draw does, a short one is better than no verdict.
         draft = await self._drawn_again(prompt, cut, Budget(_FREE_DRAWS))
         if draft.reply.error is not None:
+            budget.has_broken_off = True  # so that the result counts it as drawn again
             (draft,) = await self._requester.answer(Request(prompt, cut.index), self._requester.new_budget())
         return draft
 
@@ -222,6 +230,7 @@ def _joined(written: Reply, thought: str, said: str, rest: Reply) -> Reply:
         prompt_tokens=written.prompt_tokens,
         cached_tokens=written.cached_tokens,
         stated_cost=total([written.stated_cost, rest.stated_cost]),
+        listed_cost=total([written.listed_cost, rest.listed_cost]),
         token_ids=(*written.token_ids, *rest.token_ids) if written.token_ids and rest.token_ids else None,
     )
 

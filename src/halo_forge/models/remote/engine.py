@@ -34,6 +34,7 @@ from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.affinity import SlotAffinity
 from halo_forge.models.remote.continuation import Continuation
 from halo_forge.models.remote.credentials import Credentials
+from halo_forge.models.remote.failures import FatalRefusal
 from halo_forge.models.remote.fingerprint import take_fingerprint
 from halo_forge.models.remote.http import RetryPolicy, ServerClient, ask_server
 from halo_forge.models.remote.listed_prices import published_prices
@@ -45,7 +46,6 @@ from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, Overflow, 
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
 from halo_forge.models.spending import Spending
 from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.types.usage import Usage
 
 # below this temperature vLLM decodes greedily, and then refuses several samples in one request
 _GREEDY_TEMPERATURE = 1e-5
@@ -134,28 +134,28 @@ class OpenAIEngine:
         self._loop = EventLoopThread()
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
-        with closing(self._replies(requests, cancel)) as samples:
-            yield from self._raise_if_all_fail(self._hold_until_thinking_verified(samples, cancel), cancel)
+        is_failing = threading.Event()
+        try:
+            with closing(self._replies(requests, cancel, is_failing)) as samples:
+                yield from self._raise_if_all_fail(
+                    self._hold_until_thinking_verified(samples, cancel), cancel, is_failing
+                )
+        except FatalRefusal as refusal:
+            raise refusal if self._requester.has_answered or refusal.mistake is None else refusal.mistake from None
 
-    def _replies(self, requests: Iterable[Request], cancel: threading.Event) -> Generator[Reply, None, None]:
+    def _replies(
+        self, requests: Iterable[Request], cancel: threading.Event, is_failing: threading.Event
+    ) -> Generator[Reply, None, None]:
         affinity = SlotAffinity(requests, self._concurrency) if self._uses_affinity else None
         groups = affinity or chain.from_iterable(
             split_requests([request], partial(self._group_size, request.prompt)) for request in requests
         )
-        pool = AsyncRequestPool(groups, self._concurrency, cancel, self._loop, self._answer)
-        with closing(pool.samples()) as samples:
+        pool = AsyncRequestPool(groups, self._concurrency, cancel, self._loop, self._continuation.answer)
+        with closing(pool.samples(is_failing)) as samples:
             for sample in samples:
                 if affinity is not None:
                     affinity.finished(sample)
                 yield sample
-
-    async def _answer(self, request: Request) -> list[Reply]:
-        async with self.spending.request(partial(self._most_tokens, request.prompt), len(request.prompt.messages)):
-            return await self._continuation.answer(request)
-
-    def _most_tokens(self, prompt: Prompt) -> Usage:
-        tokens = self._requester.limits.estimated_tokens(prompt)
-        return Usage(tokens, self.settings.of(prompt).max_total_tokens, cache_write=tokens)
 
     def close(self) -> None:
         if not self._loop.loop.is_closed():
@@ -225,10 +225,13 @@ class OpenAIEngine:
         if held and not cancel.is_set() and (error := self._requester.checks.missing_thinking_error) is not None:
             raise error
 
-    def _raise_if_all_fail(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
+    def _raise_if_all_fail(
+        self, samples: Iterable[Reply], cancel: threading.Event, is_failing: threading.Event
+    ) -> Iterator[Reply]:
         """Yield the samples, and raise an error if the server fails on too many problems in a row.
 
-        Failed samples are delayed until the server answers another prompt.
+        Failed samples are delayed until the server answers another prompt. Before the error, `is_failing` holds new
+        requests back, and the running ones are awaited, since they may be paid for.
         """
         failures: list[Reply] = []
         problem_ids: set[str] = set()
@@ -236,18 +239,19 @@ class OpenAIEngine:
             if sample.error is None:
                 yield from (*failures, sample)
                 failures, problem_ids = [], set()
+                is_failing.clear()
             elif sample.prompt_id in self._requester.moderated_ids:  # the prompt is at fault, not the server
                 yield sample
             else:
                 failures.append(sample)
                 problem_ids.add(sample.prompt_id)
                 if len(problem_ids) >= _MAX_FAILED_PROBLEMS and len(failures) >= _MAX_FAILED_ROUNDS * self._concurrency:
-                    raise self._final_error(failures)
+                    is_failing.set()
         if cancel.is_set():
             return
         # A server that never answered has failed as a whole if it rejected a request, or if others can take over.
         may_fail_as_whole = self._requester.rejection_error is not None or self._has_others
-        if failures and not self._requester.has_answered and may_fail_as_whole:
+        if is_failing.is_set() or (failures and not self._requester.has_answered and may_fail_as_whole):
             raise self._final_error(failures)
         yield from failures
 
@@ -264,8 +268,8 @@ class OpenAIEngine:
 def _initial_format(
     model: ServedModel, style: PromptStyle, address: Address, settings: SamplingSettings
 ) -> RequestFormat:
-    if address.api is None and model.is_anthropic and settings.reuses_prompts:
-        # Anthropic's chat completions have no prompt cache, and return no thinking that could be sent back.
+    if address.api is None and model.is_anthropic and (settings.reuses_prompts or settings.reasoning_effort):
+        # Anthropic's chat completions have no prompt cache and no effort, and return no thinking to send back.
         return replace(RequestFormat.of(model, style, Api.MESSAGES), may_fall_back=True)
     return RequestFormat.of(model, style, address.api)
 

@@ -15,7 +15,7 @@ from dataclasses import KW_ONLY, dataclass, field
 from http import HTTPStatus
 from typing import Any
 
-from halo_forge.errors import EngineError
+from halo_forge.errors import EngineError, GenerationStopped, ModelError
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.types import JSONObject
 
@@ -23,6 +23,7 @@ _MAX_MESSAGE_CHARS = 300  # a server's message is truncated to this length
 _MAX_PAGE_BYTES = 10_000  # how much of a non-JSON reply, such as an HTML error page, is read
 _HTML_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)
 _RETRIED_STATUSES = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
+_TIMEOUT_STATUSES = (408, 504, 524)
 _NO_QUOTA_CODE = "insufficient_quota"
 _NO_CREDIT = re.compile(  # often an HTTP 429, but waiting does not resolve it
     r"insufficient_quota|billing_hard_limit|credit balance is too low|insufficient (balance|credits)"
@@ -96,6 +97,7 @@ class RequestRejected(Exception):
         prompt_tokens: length of a prompt that is too long, if the server reports it.
         context: length of the model's context, if the server reports it.
         is_paid: whether the model may have written tokens before it.
+        has_broken_off: whether `may_be_billed` holds, which only the sender can tell.
     """
 
     def __init__(self, status: int, message: str, details: JSONObject, request: str) -> None:
@@ -105,7 +107,8 @@ class RequestRejected(Exception):
         self.message = message
         # llama.cpp repeats the HTTP status in "code", and names the error in "type"
         self.code: str = next((details[key] for key in ("code", "type") if isinstance(details.get(key), str)), "")
-        self.is_paid = False
+        self.has_no_quota = _NO_QUOTA_CODE in (details.get("code"), details.get("type"))
+        self.is_paid = self.has_broken_off = False
         self.param = details.get("param")
         self.prompt_tokens = count_in(details, "n_prompt_tokens")
         self._unquoted_message = _without_quotations(message, request)
@@ -157,7 +160,7 @@ class RequestRejected(Exception):
     def is_out_of_credit(self) -> bool:
         """Whether the account's money or budget is used up."""
         is_said = self.status in (400, 401, 403, 429) and _NO_CREDIT.search(self._searched_text) is not None
-        return is_said or self.status == HTTPStatus.PAYMENT_REQUIRED or self.code == _NO_QUOTA_CODE
+        return is_said or self.status == HTTPStatus.PAYMENT_REQUIRED or self.has_no_quota
 
     @property
     def is_about_policy(self) -> bool:
@@ -197,6 +200,7 @@ class TransientError(Exception):
     retry_after_s: float = 0.0  # how long the server asks to wait before the next attempt
     may_be_refusal: bool = False  # whether the server stated the error itself, and this request may be its cause
     is_paid: bool = False  # whether the model may have written tokens before it
+    has_broken_off: bool = False  # true for a time-out; the sender sets it if `may_be_billed` holds
     at: float = field(default_factory=time.monotonic)
 
 
@@ -214,7 +218,11 @@ class BrokenStream(AnswerFailed):
     """A stream ended before its answer did, and the server gave no reason."""
 
 
-class ProxyFailed(TransientError):
+class NotSent(TransientError):
+    """No connection could be made."""
+
+
+class ProxyFailed(NotSent):
     """The proxy could not be reached, or did not connect to the server."""
 
 
@@ -224,6 +232,23 @@ class EmptyAnswer(AnswerFailed):
 
 class NoAnswer(EngineError):
     """One request keeps failing, although the server is up."""
+
+
+class FatalRefusal(GenerationStopped):
+    """The server takes no more requests. If it has answered none either, that is the user's `mistake`."""
+
+    def __init__(self, message: str, mistake: ModelError | None = None) -> None:
+        super().__init__(message)
+        self.mistake = mistake
+
+
+def may_be_billed(failure: Failure, *, at_once: bool) -> bool:
+    """Whether the model may have worked on a request that has failed, `at_once` or after a while."""
+    if failure.is_paid or failure.has_broken_off or failure.status in _TIMEOUT_STATUSES:
+        return True
+    if isinstance(failure, RequestRejected):
+        return failure.is_about_tool_call or failure.hit_limit_in_thinking
+    return not (at_once or failure.busy or isinstance(failure, NotSent))
 
 
 def is_throttling(failure: Failure) -> bool:
@@ -275,7 +300,7 @@ def failure(response: Response, content: JSONObject | None, masked: Callable[[st
     holds_credit = status in (HTTPStatus.PAYMENT_REQUIRED, HTTPStatus.TOO_MANY_REQUESTS) and pause_s > 0
     busy = status == HTTPStatus.TOO_MANY_REQUESTS or holds_credit
     may_be_temporary = (busy or status in _RETRIED_STATUSES or status >= 500) and status != HTTPStatus.NOT_IMPLEMENTED
-    is_used_up = rejected.code == _NO_QUOTA_CODE or (rejected.is_out_of_credit and not holds_credit)
+    is_used_up = rejected.has_no_quota or (rejected.is_out_of_credit and not holds_credit)
     waiting_is_useless = is_used_up or rejected.is_about_context or rejected.is_about_tool_call
     if not may_be_temporary or waiting_is_useless or _ABOVE_RATE_LIMIT in message:
         return rejected

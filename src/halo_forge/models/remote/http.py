@@ -26,7 +26,7 @@ import aiohttp
 
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge._util.verbose import show
-from halo_forge.errors import EngineError
+from halo_forge.errors import EngineError, GenerationStopped
 from halo_forge.models.remote import connection
 from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.credentials import Credentials
@@ -34,6 +34,7 @@ from halo_forge.models.remote.failures import (
     AnswerFailed,
     BrokenStream,
     NoAnswer,
+    NotSent,
     RequestRejected,
     Response,
     TransientError,
@@ -134,12 +135,13 @@ class ServerClient:
         self.retry = retry
         self.last_answer_at = self._last_event_at = time.monotonic()  # the last whole answer; the last data at all
         self.open_requests = 0
-        self._open_streams = 0  # the number of answers that are being streamed
+        self.open_streams = 0  # the number of answers that are being streamed
         self._failing_since = -math.inf  # the first failure after the server last sent anything
         self._credentials = credentials
         self._warned_at = -math.inf
         self.is_local = address.is_local
         self.header_names: set[str] = set()  # of all responses; they show a gateway
+        self.next_to_retry = asyncio.Lock()  # see `Backoff`
         self._connections = connection.Connections(address)
 
     @property
@@ -205,7 +207,7 @@ class ServerClient:
 
     def note_failure(self, error: TransientError) -> bool:
         """Return whether the server is up all the same: it streams other answers, or has at least started this one."""
-        is_up = self._open_streams > 0 or isinstance(error, AnswerFailed)
+        is_up = self.open_streams > 0 or isinstance(error, AnswerFailed)
         if not is_up and self.outage_s is None:
             self._failing_since = time.monotonic()
         return is_up
@@ -250,13 +252,16 @@ class ServerClient:
         except connection.ERRORS as error:
             if timeout.expired():
                 silence = f"nothing arrived for {time.monotonic() - attempt.active_at:.0f} s"
-                raise (AnswerFailed if attempt.is_streaming else TransientError)(silence) from error
+                raise (AnswerFailed if attempt.is_streaming else TransientError)(
+                    silence, has_broken_off=True
+                ) from error
             words = self._credentials.masked(connection.words_of(error))
             kind = BrokenStream if attempt.is_streaming else TransientError
+            kind = NotSent if isinstance(error, connection.CONNECT_ERRORS) else kind
             raise self._connections.explained(error) or kind(words) from None
         finally:
             self.open_requests -= 1
-            self._open_streams -= attempt.is_streaming
+            self.open_streams -= attempt.is_streaming
 
     async def _time_out_when_silent(self, attempt: _Attempt, timeout: asyncio.Timeout) -> None:
         while True:
@@ -292,7 +297,7 @@ class ServerClient:
             chunk = await body.readany()
             attempt.heard_at = now = time.monotonic()
             if events := splitter.events(chunk or b"\n"):
-                self._open_streams += not attempt.is_streaming
+                self.open_streams += not attempt.is_streaming
                 attempt.is_streaming = True
                 attempt.events += len(events)
                 attempt.active_at = self._last_event_at = now
@@ -354,7 +359,20 @@ class Backoff:
         if self._failures == _FAILURES_BEFORE_WARNING:
             self._client.warn_of(error)
         rest_s = error.at + error.retry_after_s - time.monotonic()  # control requests may have taken that long
-        await asyncio.sleep(max(0.0, rest_s) + retry.delay_s(self._failures))
+        pause_s = max(0.0, rest_s) + retry.delay_s(self._failures)
+        if not self._may_be_capped(error):
+            await asyncio.sleep(pause_s)
+            return
+
+        async with self._client.next_to_retry:  # one request at a time shows just as well when that ends
+            if self._may_be_capped(error):
+                self._check_outage(error)
+                await asyncio.sleep(pause_s)
+
+    def _may_be_capped(self, error: TransientError) -> bool:
+        """Whether all requests are throttled, with no end stated. A monthly cap can look like a rate limit."""
+        is_repeated = self._failures >= _FAILURES_BEFORE_WARNING
+        return error.busy and not error.retry_after_s and is_repeated and self._client.outage_s is not None
 
     def _check_outage(self, error: TransientError) -> None:
         client = self._client
@@ -368,7 +386,8 @@ class Backoff:
             detail = f"and asks for a pause of {error.retry_after_s:.0f} s"
         else:
             return
-        raise EngineError(f"the server at {client.base} failed {detail} on {self._about}: {error}") from error
+        kind = GenerationStopped if error.busy else EngineError  # a server that only refuses finishes what is running
+        raise kind(f"the server at {client.base} failed {detail} on {self._about}: {error}") from error
 
 
 @dataclass(slots=True)

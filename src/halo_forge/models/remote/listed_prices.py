@@ -5,11 +5,18 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime
+from typing import TYPE_CHECKING
 
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.services import SERVICES, provider_at
 from halo_forge.types import JSONObject, Prices
+from halo_forge.types.usage import Usage
+
+if TYPE_CHECKING:
+    from genai_prices.types import PriceCalculation
 
 # The keys of the prices for one token, in the order of the fields of `Prices`.
 _OPENROUTER_KEYS = ("prompt", "completion", "input_cache_read", "input_cache_write")
@@ -41,22 +48,38 @@ def service_prices(card: JSONObject, deployments: Sequence[JSONObject]) -> Price
 
 
 def published_prices(base: str, model: str) -> Prices | None:
-    """The prices of a provider at its own address, without a request. Of prices in tiers, the first counts."""
-    if not base.startswith("https://"):
-        return None
-    import genai_prices  # slow to import
-
-    provider = provider_at(base)
-    where: JSONObject = (
-        {"provider_id": provider.price_list} if provider and provider.price_list else {"provider_api_url": base}
-    )
-    try:
-        found = genai_prices.calc_price(genai_prices.Usage(), model.removeprefix("models/"), **where)
-    except LookupError:
+    """The prices of a provider at its own address, without a request: those of a short prompt, at this hour."""
+    if (found := _calculated(base, model, Usage(), None)) is None:
         return None
     values = (getattr(found.model_price, key, None) for key in _PACKAGE_KEYS)
     prompt, completion, cached, written = (None if one is None else float(getattr(one, "base", one)) for one in values)
     return None if prompt is None or completion is None else Prices(prompt, completion, cached, written, "genai-prices")
+
+
+def with_listed_cost(base: str, model: str, usage: Usage, at: datetime | None = None) -> Usage:
+    """The `usage` of one request with its published cost, which may depend on the prompt's length and on the hour."""
+    found = None if usage.prompt is None or usage.completion is None else _calculated(base, model, usage, at)
+    return usage if found is None else replace(usage, listed=float(found.total_price))
+
+
+def _calculated(base: str, model: str, usage: Usage, at: datetime | None) -> PriceCalculation | None:
+    if not base.startswith("https://"):
+        return None
+    import genai_prices  # slow to import
+
+    read, written = usage.cached or 0, usage.cache_write or 0
+    tokens = genai_prices.Usage(
+        input_tokens=max(usage.prompt or 0, read + written),
+        cache_read_tokens=read,
+        cache_write_tokens=written,
+        output_tokens=usage.completion or 0,
+    )
+    price_list = None if (provider := provider_at(base)) is None else provider.price_list
+    where: JSONObject = {"provider_id": price_list} if price_list else {"provider_api_url": base}
+    try:
+        return genai_prices.calc_price(tokens, model.removeprefix("models/"), genai_request_timestamp=at, **where)
+    except (LookupError, ValueError):  # the latter if it needs counts that we lack
+        return None
 
 
 def _per_token(listed: JSONObject, keys: Sequence[str]) -> Prices | None:

@@ -6,13 +6,16 @@ but keeps failing the original, the original is the cause, whatever the error's 
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable
 
-from halo_forge.models.remote.failures import AnswerFailed, Failure, TransientError
+from halo_forge.models.remote.failures import AnswerFailed, Failure, RequestRejected, TransientError
+from halo_forge.types import SampleKey
 
 _FAILURES_BEFORE_CONTROL = 3  # most failures are temporary, and need no control request
 _REQUIRED_CONTROLS = 2  # control requests in a row that have to be answered
 _REQUIRED_CONTROLS_IF_FLAKY = 7  # five failures in a row are common among thousands of requests
+_CONTROLS_FOR_ALL = 5  # refused in a row, with growing pauses
 
 
 class Refused(Exception):
@@ -71,3 +74,33 @@ class RefusalTest:
 def _is_unpaid_error(failure: Failure) -> bool:
     """Whether a request with this failure gets enough attempts for the longer test."""
     return isinstance(failure, TransientError) and not isinstance(failure, AnswerFailed)
+
+
+class GeneralRefusalTest:
+    """Finds out whether a server refuses all requests, with a status that usually concerns only one prompt."""
+
+    def __init__(self, delay_s: Callable[[int], float]) -> None:
+        self._delay_s = delay_s
+        self._rejected: set[SampleKey] = set()  # since the last answer
+        self._is_proven = False
+        self._lock = asyncio.Lock()  # other rejected requests wait for the outcome
+
+    def record_answer(self) -> None:
+        self._rejected.clear()
+
+    async def refuses_all(
+        self, key: SampleKey, rejected: RequestRejected, control: Callable[[], Awaitable[Failure | None]]
+    ) -> bool:
+        """Count a rejected sample. After several, `control` sends a harmless request, and returns its failure."""
+        self._rejected.add(key)
+        async with self._lock:
+            if self._is_proven or len(self._rejected) < 2:
+                return self._is_proven
+
+            for number in range(_CONTROLS_FOR_ALL):
+                await asyncio.sleep(self._delay_s(number))
+                if (failure := await control()) is None or failure.status != rejected.status:
+                    self._rejected.clear()
+                    return False
+            self._is_proven = True
+            return True

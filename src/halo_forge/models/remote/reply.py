@@ -82,6 +82,7 @@ class StartReader:
     """Reads a control request's reply only until the model starts to write."""
 
     is_done = False
+    has_counts = False
     _has_event = False
 
     @property
@@ -124,8 +125,13 @@ class ReplyReader:
         return self._early_end is not None
 
     @property
+    def has_counts(self) -> bool:
+        """Whether `usage` is the server's own."""
+        return read_usage(self._received.usage).completion is not None
+
+    @property
     def usage(self) -> Usage | None:
-        """The tokens that have to be paid so far, even if the reply breaks off; ``None`` if it has not started."""
+        """The server's counts, or else an estimate of the text so far; ``None`` if it has not started."""
         usage, answers = read_usage(self._received.usage), self._received.answers.values()
         if usage.completion is not None:
             return usage

@@ -15,7 +15,7 @@ from functools import partial
 from http import HTTPStatus
 from pathlib import PurePath
 
-from halo_forge.errors import GenerationStopped, ModelError, NoToolCalls
+from halo_forge.errors import ModelError, NoToolCalls
 from halo_forge.models import prompting, token_healing
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -28,13 +28,14 @@ from halo_forge.models.remote.failures import (
     BrokenStream,
     EmptyAnswer,
     Failure,
+    FatalRefusal,
     NoAnswer,
     RequestRejected,
     TransientError,
 )
 from halo_forge.models.remote.http import Backoff, ServerClient
 from halo_forge.models.remote.ollama_context import OllamaContext
-from halo_forge.models.remote.refusals import RefusalTest, Refused
+from halo_forge.models.remote.refusals import GeneralRefusalTest, RefusalTest, Refused
 from halo_forge.models.remote.reply import Choice
 from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, without_rejected
 from halo_forge.models.remote.request_limit import PromptTooLong, RequestLimit
@@ -62,6 +63,7 @@ class Budget:
 
     attempts: int
     last_failure: str = ""
+    has_broken_off: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +130,7 @@ class Requester:
         self._chance_statuses: set[int] = {HTTPStatus.SERVICE_UNAVAILABLE}
         self.checks = AnswerChecks(fmt.model, settings, client.base)
         self._throttle = Throttle(concurrency)
+        self._general_refusal = GeneralRefusalTest(client.retry.delay_s)
         self.needs_context = fmt.model.kind is OLLAMA or (fmt.model.kind is LM_STUDIO and fmt.model.context is None)
         self.limits = ServerLimits.of(fmt.model, client.base)
         self.ollama_context = OllamaContext(client, fmt, settings)
@@ -143,6 +146,7 @@ class Requester:
 
         Raises:
             ModelError: the server refuses something that the user has to change.
+            GenerationStopped: the spending limit is reached, or the server takes no more requests.
             EngineError: the server is down.
         """
         await self._fit_context(request.prompt)
@@ -258,6 +262,7 @@ class Requester:
         except (RequestRejected, TransientError) as failure:
             attempts.budget.attempts -= failure.is_paid
             attempts.budget.last_failure = failure.message
+            attempts.budget.has_broken_off |= failure.has_broken_off and isinstance(failure, TransientError)
             if isinstance(failure, RequestRejected) and failure.is_about_context and await self._outgrow_context(fmt):
                 return None
             if not (self._may_be_about_limit(request.prompt, fmt, failure) and await limit.adapt(failure)):
@@ -290,8 +295,6 @@ class Requester:
             attempts.breaks += 1
             if is_alone:
                 self._throttle.note_break_alone()
-        if error.is_paid:
-            self._spending.check_retry()
         await attempts.test.record_failure(error)
         await attempts.backoff.wait(error)
 
@@ -303,9 +306,8 @@ class Requester:
         request = attempts.request
         prompt = request.prompt
         if rejected.is_out_of_credit:
-            has_started = self.has_answered or self._client.open_requests or self._spending.spent
-            error = GenerationStopped if has_started else ModelError  # no credit at all is like a wrong key
-            raise error(f"the server at {self._client.base} refuses: {rejected.message}; add credit there")
+            message = f"the server at {self._client.base} refuses: {rejected.message}; add credit there"
+            raise FatalRefusal(message, None if self._spending.spent.total else ModelError(message))  # like a wrong key
         if (choice := _choice_for_rejection(rejected, prompt)) is not None:
             return [choice] * request.count
         # Without tools, the server failed to parse the answer. Blame the model only if a control request works.
@@ -336,7 +338,9 @@ class Requester:
         return self.format
 
     async def _pause_or_give_up(self, attempts: _Attempts, rejected: RequestRejected) -> None:
-        """Wait before the next attempt, or raise `NoAnswer`, `Refused` or `ModelError` if there is to be none."""
+        """Wait before the next attempt, or raise `NoAnswer`, `Refused` or `FatalRefusal` to give up."""
+        await self._stop_if_all_are_refused(attempts, rejected)
+
         prompt = attempts.request.prompt
         is_last_attempt = attempts.rejections >= self._client.retry.max_failed_answers or not attempts.budget.attempts
         may_refuse_model_text = prompt.in_conversation and rejected.may_be_refusal
@@ -347,6 +351,28 @@ class Requester:
             if is_last_attempt or not may_retry:
                 raise NoAnswer(why)
         await asyncio.sleep(self._client.retry.delay_s(attempts.rejections))
+
+    async def _stop_if_all_are_refused(self, attempts: _Attempts, rejected: RequestRejected) -> None:
+        """Some services report an account's cap like a mistake in the request."""
+        is_explained = rejected.is_about_context or rejected.is_about_text
+        has_worked = self.has_answered or self._client.open_streams or self._spending.spent.known
+        if is_explained or rejected.status not in _PROMPT_SPECIFIC_STATUSES or not has_worked:
+            return
+
+        request = attempts.request
+        question = Request(control_question(request.prompt), request.first_index)
+        control = partial(
+            self._sender(attempts.fmt).control, question, attempts.limit.value() if attempts.limit else None
+        )
+        if await self._general_refusal.refuses_all((request.prompt.id, request.first_index), rejected, control):
+            raise self._fatal(rejected) from rejected
+
+    def _fatal(self, rejected: RequestRejected, mistake: ModelError | None = None) -> FatalRefusal:
+        what = f"the server at {self._client.base} has answered before, and now refuses: {rejected.message}"
+        refusal = FatalRefusal(f"{what}; fix that at the service", mistake)
+        if rejected.status != HTTPStatus.FORBIDDEN:  # after answers, that is usually a key's cap
+            refusal.user_error = mistake
+        return refusal
 
     def _sender(self, fmt: RequestFormat) -> Sender:
         return Sender(
@@ -402,7 +428,7 @@ class Requester:
         return self.format is not fmt
 
     def _classify_rejection(self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected) -> tuple[bool, str]:
-        """(Whether a retry may help, the error text for the samples). Raises `ModelError` if no request can work."""
+        """(Whether a retry may help, the error text for the samples). Raises if no request can work."""
         base, model = self._client.base, fmt.model.name
         if rejected.is_shared_context_full:
             return True, f"the server's context was full each time ({rejected.message}); give it a longer one"
@@ -433,7 +459,7 @@ class Requester:
         self.rejection_error = servers.rejection_error(rejected, self._client.address, model, options)
         setting_never_worked = (options or settings) and not self.has_answered
         if rejected.status not in _PROMPT_SPECIFIC_STATUSES or setting_never_worked:
-            raise self.rejection_error from rejected
+            raise self._fatal(rejected, self.rejection_error) from rejected
         return self.has_answered, why  # if the server answers other prompts, this rejection may be chance
 
     async def _learn_from_answer(self, prompt: Prompt, fmt: RequestFormat, choice: Choice) -> None:
@@ -442,6 +468,7 @@ class Requester:
         self.has_answered = True
         self._accepted_echo_fields |= fmt.echo.sent_fields(prompt)
         self._throttle.note_answer()
+        self._general_refusal.record_answer()
         if fmt.thinking_field is not ThinkingField.PLAIN and "thinking" not in fmt.dropped:
             self.checks.obeys_thinking = True  # the server asked for this format, and Anthropic hides the thinking
         # Token ids give the length of each sample, so later requests may ask for several.

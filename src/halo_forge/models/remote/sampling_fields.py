@@ -144,8 +144,8 @@ def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:
         return {"output_config": {"effort": effort}}
     if model.is_anthropic:
         raise ModelError(
-            "Anthropic's OpenAI-compatible API ignores --reasoning-effort; leave it out, and use --thinking and "
-            "--think-budget"
+            "Anthropic's OpenAI-compatible API ignores --reasoning-effort; leave it out, or give an address that "
+            f"ends in {Api.MESSAGES.value}"
         )
     if api.is_ollama_native:
         return {"think": False if effort == "none" else effort}

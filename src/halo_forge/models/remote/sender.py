@@ -2,24 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
 
+from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.remote import servers
 from halo_forge.models.remote.cache_marks import CacheMarks
 from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
-from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError
+from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, may_be_billed
 from halo_forge.models.remote.http import Backoff, Reader, ServerClient
+from halo_forge.models.remote.listed_prices import with_listed_cost
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.reply import Choice, ReplyReader, StartReader
 from halo_forge.models.remote.request_format import RequestFormat, request_body
 from halo_forge.models.remote.server_kinds import OLLAMA, Api
 from halo_forge.models.remote.server_limits import ServerLimits
-from halo_forge.models.spending import Spending
+from halo_forge.models.spending import Booking, Spending
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.usage import Usage
 
@@ -27,11 +28,15 @@ T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 CONTROL_QUESTION = "Reply with OK."
+_MAX_TEST_TOKENS = 32  # such a request tests the server, and says nothing about the length of answers
 
 
 class _PaidReader(Reader[T_co], Protocol):
     @property
     def usage(self) -> Usage | None: ...
+
+    @property
+    def has_counts(self) -> bool: ...
 
 
 def control_question(prompt: Prompt) -> Prompt:
@@ -59,8 +64,13 @@ class Sender:
     async def send(self, request: Request, max_tokens: int | None) -> list[Choice]:
         """Make one attempt. Raises `RequestRejected` or `TransientError`."""
 
-        def post(body: JSONObject) -> Awaitable[list[Choice]]:
-            return self._post(request, body, self._reader(request, max_tokens))
+        async def post(body: JSONObject) -> list[Choice]:
+            booking = self._booking(request, max_tokens)
+            choices = await self._post(request, body, self._reader(request, max_tokens), booking)
+            is_test = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
+            if (tokens := choices[0].usage.completion) and not is_test:
+                self.spending.note_answer(booking, tokens)
+            return [replace(choice, usage=self._priced(choice.usage)) for choice in choices]
 
         body = request_body(request, self.settings, self.fmt, max_tokens)
         is_marked = self.cache_marks.are_sent and self.fmt.api is Api.CHAT
@@ -74,8 +84,9 @@ class Sender:
     async def control(self, request: Request, max_tokens: int | None, *, reads_all: bool = False) -> Failure | None:
         """Send a control request once, and return its failure. By default, it is closed at its first token."""
         body = request_body(request, self.settings, self.fmt, max_tokens)
+        booking = self._booking(request, max_tokens)
         try:
-            await self._post(request, body, self._reader(request, max_tokens) if reads_all else StartReader())
+            await self._post(request, body, self._reader(request, max_tokens) if reads_all else StartReader(), booking)
         except TransientError as error:
             return error
         except RequestRejected as rejected:
@@ -104,16 +115,46 @@ class Sender:
     def backoff(self, request: Request) -> Backoff:
         return Backoff(self.client, f"problem '{request.prompt.id}'")
 
-    async def _post(self, request: Request, body: JSONObject, reader: _PaidReader[T]) -> T:
+    async def _post(self, request: Request, body: JSONObject, reader: _PaidReader[T], booking: Booking) -> T:
         api = self.fmt.api
         url = f"{self.client.root if api.is_ollama_native else self.client.base}{api.value}"
+        await self.spending.book(booking, len(request.prompt.messages))
+
+        is_broken = True  # also if it is cancelled
         try:
-            return await self.client.request_once(url, body, reader, as_anthropic=api is Api.MESSAGES)
+            answer = await self.client.request_once(url, body, reader, as_anthropic=api is Api.MESSAGES)
+        except (RequestRejected, TransientError) as failure:
+            is_broken = failure.has_broken_off = may_be_billed(
+                failure, at_once=self.spending.has_ended_at_once(booking)
+            )
+            raise
+        except ModelError:  # a certificate or a proxy has kept it from the server
+            is_broken = False
+            raise
+        else:
+            is_broken = False
+            return answer
         finally:
-            if (usage := reader.usage) is not None:
-                self.spending.charge(
-                    replace(usage, prompt=usage.prompt or self.limits.estimated_tokens(request.prompt))
-                )
+            self._settle(booking, reader, is_broken=is_broken)
+
+    def _booking(self, request: Request, max_tokens: int | None) -> Booking:
+        prompt = self.limits.estimated_tokens(request.prompt)
+        limit = max_tokens or tokens_left(request.prompt, self.settings, self.fmt.style)
+        return Booking(Usage(prompt, request.count * limit, cache_write=prompt), self._priced)
+
+    def _settle(self, booking: Booking, reader: _PaidReader[T], *, is_broken: bool) -> None:
+        usage = reader.usage
+        if is_broken and not reader.has_counts:
+            self.spending.settle_broken(booking, seen_tokens=(usage or Usage()).completion or 0)
+        elif usage is None:
+            self.spending.settle(booking)
+        else:
+            usage = self._priced(replace(usage, prompt=usage.prompt or booking.most.prompt))
+            self.spending.settle(booking, usage, is_estimate=not reader.has_counts)
+
+    def _priced(self, usage: Usage) -> Usage:
+        model = self.fmt.model
+        return usage if model.prices or self.client.is_local else with_listed_cost(self.client.base, model.name, usage)
 
     def _reader(self, request: Request, max_tokens: int | None) -> ReplyReader:
         prompt = request.prompt

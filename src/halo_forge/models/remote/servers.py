@@ -319,6 +319,7 @@ def rejection_error(
         advice = f"leave out {' or '.join(options)}"
     elif rejected.status in _UNAUTHORIZED_STATUSES:
         advice = f"set {address.key_variables[0]} to a valid key for it, or give one with --header"
+        advice += "" if rejected.status == _NO_VALID_KEY else "; if the key is right, check its credit and its limits"
     elif rejected.status in NOT_FOUND:
         advice = f"is {base} right, and its model '{model}'?" if model else f"is {base} right? It usually ends in /v1"
     elif rejected.status == _PAYMENT_REQUIRED:

@@ -19,6 +19,9 @@ def read_usage(usage: JSONObject) -> Usage:
 
 
 def _stated_cost(usage: JSONObject) -> float | None:
+    if isinstance(ticks := usage.get("cost_in_usd_ticks"), int) and ticks > 0:  # xAI
+        return ticks / 1e10
+
     parts = [usage.get("cost")]
     if usage.get("is_byok"):  # OpenRouter's cost is then only its fee, and the provider bills the rest
         parts.append(as_object(usage.get("cost_details")).get("upstream_inference_cost"))

@@ -191,7 +191,7 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
     only_first = list(row.pass_at_k.items())[:1]  # if no pass@k is known, one tile says why
     for k, estimate in known.items() or only_first:
         unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem" if row.total != 0 else "no verdict yet")
-        title = f"pass@{k}" if row.result.unfinished is None else f"pass@{k} so far"
+        title = f"pass@{k} so far" if row.result.is_partial else f"pass@{k}"
         yield title, unknown if estimate.value is None else rate_cell(estimate)
     yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
     result = first_try(row.result)

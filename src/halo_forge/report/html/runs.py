@@ -99,4 +99,4 @@ def _state(result: Result) -> Cell:
 def _rate(result: Result) -> Cell:
     if (rate := result.rates.get("pass@1")) is None:
         return Cell("")
-    return rate_cell(rate) if result.unfinished is None else Cell(rate_cell(rate).value, "so far", number=rate.value)
+    return Cell(rate_cell(rate).value, "so far", number=rate.value) if result.is_partial else rate_cell(rate)

@@ -26,6 +26,8 @@ from halo_forge.types import JSONObject
 
 _RESULT = "result.json"
 _NO_VERSION = (None, "unknown")
+# The types of exception for a failure of the model's service, in Harbor and in LiteLLM.
+_SERVICE_ERROR = re.compile(r"(Unknown)?(Api|API)\w*Error|(RateLimit|InternalServer|ServiceUnavailable)Error")
 _Model = TypeVar("_Model", bound=BaseModel)
 
 
@@ -161,6 +163,8 @@ def _trial(stored: _StoredTrial, file: Path) -> Trial:
         raise ResultFileError(f"{quote_path(str(file))}: none of its rewards is named 'reward'; give one that name")
     reward = rewards.get("reward", next(iter(rewards.values()), None))
     is_lost = stored.reward_valid is False or (reward or 0) < 0  # DeepSWE writes -1 if its verifier has crashed
+    if stored.reward_valid is None and (reward or 0) < 1:  # before version 0.26
+        is_lost = is_lost or _SERVICE_ERROR.fullmatch(stored.exception or "") is not None
 
     usage = {}
     for name in _Usage.model_fields:

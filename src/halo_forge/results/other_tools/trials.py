@@ -42,6 +42,11 @@ class ImportedResult(Result):
     trials: Annotated[tuple[Trial, ...], Field(exclude=True, repr=False)] = ()
 
     @property
+    def is_partial(self) -> bool:
+        """A job with several runs does not say which of them lacks trials, so they only get a warning."""
+        return False
+
+    @property
     def cost_usd(self) -> float | None:
         """The cost that the tool states, if it does so for all trials."""
         costs = [trial.cost_usd for trial in self.trials]
@@ -80,15 +85,6 @@ def result_of(path: str, run: JSONObject, trials: Sequence[Trial], missing: int)
 
 def lost_trials(result: Result) -> list[Trial]:
     return [trial for trial in result.trials if trial.reward is None] if isinstance(result, ImportedResult) else []
-
-
-def with_lost_trials(result: Result, *, passed: bool) -> Result:
-    """A result's counts as they would be if its lost trials had all passed, or all failed. None is lost any more."""
-    if not (lost := Counter(trial.task for trial in lost_trials(result))):
-        return result
-    counts = (result.problems or {}).items()
-    problems = {task: count.model_copy(update={"c": count.c + passed * lost[task]}) for task, count in counts}
-    return result.model_copy(update={"problems": problems, "trials": ()})
 
 
 def _by_task(trials: Iterable[Trial]) -> dict[str, list[Trial]]:

@@ -20,6 +20,7 @@ from typing import Any
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.comparison.limited_episodes import limited_counts, longest_conversation
+from halo_forge.comparison.lost_samples import lost_counts
 from halo_forge.errors import JudgedDifferently, StoreError, UserError, WriteFailed, quote, quote_path
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems import ProblemSet
@@ -235,20 +236,26 @@ class StoredResult:
                     f"{path} has another problem under the id {quote(problem.id)}; give the --prompts and the "
                     "--verifier that it was measured with, or its model"
                 )
-        return [replace(problem, group=count.group or problem.group) for problem, count in shared]
+        all_lost = lost_counts(self.whole).keys() - counts.keys()
+        judged = [replace(problem, group=count.group or problem.group) for problem, count in shared]
+        return judged + [problem for problem in problems if without_home(problem.id) in all_lost]
 
     def samples_each(self, ids: Iterable[str]) -> int:
         """The result's usual number of samples for these problems (the median, since a few may be unjudged)."""
-        return statistics.median_low((self.whole.problems or {})[without_home(name)].n for name in ids)
+        counts = self.whole.problems or {}
+        return statistics.median_low(counts[name].n for name in map(without_home, ids) if name in counts)
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """A result with `samples` random samples of each problem in `ids`. A larger number keeps the earlier draws."""
         cut = cut_counts(self.whole)
         limited = {ending.value: limited_counts(self.whole, ending) for ending in LIMIT_ENDINGS}
-        problems = {}
+        problems, lost, all_lost = {}, {}, lost_counts(self.whole) if self.whole.unscored else {}
         for name in map(without_home, ids):
             endings = [ending for ending, counts in limited.items() for _ in range(counts.get(name, 0))]
-            problems[name] = self._drawn_counts(name, samples, cut.get(name, 0), endings)
+            drawn, lost[name] = self._draw(name, samples, all_lost.get(name, 0))
+            if drawn:
+                problems[name] = self._drawn_counts(name, drawn, cut.get(name, 0), endings)
+
         counts = [(count.n, count.c) for count in problems.values()]
         groups = self.whole.groups_of(problems)
         rate = mean_pass_at_k(counts, 1, groups)
@@ -270,6 +277,8 @@ class StoredResult:
             judged_by=self.whole.judged_by,
             judge_revisions=revisions_of(self.whole),
             problems=problems,
+            unscored=sum(lost.values()),
+            lost={name: count for name, count in lost.items() if count} or None,
             run=replace(run, samples=samples, part_of=run.part_of or self.whole.path).to_json(),
             path=str(self.output),
             name=self.name,
@@ -280,12 +289,17 @@ class StoredResult:
         where = f"in the whole of {quote_path(without_home(self.whole.path or self.name))}, "
         return Caveat(caveat.kind, where + caveat.what, caveat.advice) if caveat.samples or caveat.problems else caveat
 
-    def _drawn_counts(self, problem_id: str, samples: int, all_cut: int, endings: Sequence[str]) -> ProblemCount:
+    def _draw(self, problem_id: str, samples: int, lost: int) -> tuple[list[int], int]:
+        """The numbers of the judged samples that are drawn, and how many lost ones are drawn with them."""
+        judged = count.n if (count := (self.whole.problems or {}).get(problem_id)) else 0
+        order = list(range(judged + lost))
+        random.Random(f"{self.seed}\0{problem_id}".encode("utf-8", "surrogatepass")).shuffle(order)
+        drawn = [number for number in order[:samples] if number < judged]
+        return drawn, len(order[:samples]) - len(drawn)
+
+    def _drawn_counts(self, problem_id: str, drawn: list[int], all_cut: int, endings: Sequence[str]) -> ProblemCount:
         assert self.whole.problems is not None
         count = self.whole.problems[problem_id]
-        order = list(range(count.n))
-        random.Random(f"{self.seed}\0{problem_id}".encode("utf-8", "surrogatepass")).shuffle(order)
-        drawn = order[:samples]
         passed = sum(number < count.c for number in drawn)  # a result has only counts, so the first `c` are the passes
         cut = sum(number >= count.n - all_cut for number in drawn)
         limited = Counter(ending for number, ending in enumerate(endings, count.c) if number in drawn)

@@ -31,7 +31,9 @@ from halo_forge.comparison.interim import (
     fewest_problems,
     plan_looks,
     with_cut_answers,
+    with_lost_samples,
 )
+from halo_forge.comparison.lost_samples import asked_problems, lost_extremes
 from halo_forge.comparison.statistics import group_means, score_gaps
 from halo_forge.errors import HOW_TO_RESUME, EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
@@ -132,16 +134,13 @@ def decide(
             results.append(_save_with_looks(result, role, question, planned, number))
             if settings.max_cost is not None:
                 listener(Note(costs.total_text(settings.max_cost, (one.spec for one in sampled))))
-            _check_complete(result)
+            if isinstance(side, SampledModel):  # a stored result was checked as a whole
+                _check_complete(result)
         problem_ids = _comparable_problems(results)
         scored = results if settings.max_tries == 1 else [AfterTries.of(one, settings.max_tries) for one in results]
         baseline, candidate = (sample_counts(result, problem_ids) for result in scored)
         groups = [design.groups[name] for name in problem_ids]
-        observed, *at_extremes = (
-            examine(sample_counts(a, problem_ids), sample_counts(b, problem_ids), look, planned[-1], question, groups)
-            for a, b in (scored, *extremes(*scored))
-        )
-        evidence.append(with_cut_answers(observed, at_extremes, question))
+        evidence.append(_evidence(scored, problem_ids, look, design))
         if question.is_over(evidence[-1]):
             break
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
@@ -151,7 +150,8 @@ def decide(
 
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     more_problems = None  # an estimate of how many further problems would settle the question
-    if not (question.is_settled(evidence[-1].low, evidence[-1].high) or evidence[-1].depends_on_cut):
+    last = evidence[-1]
+    if not (question.is_settled(last.low, last.high) or last.depends_on_cut or last.depends_on_lost):
         gaps = group_means(score_gaps(candidate, baseline, 1), groups)
         more_problems = margin.more_problems(gaps, comparison.pairs[0], settles, planned[-1].alpha)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
@@ -159,6 +159,20 @@ def decide(
     if design.page is not None:
         write_comparison_page(design.page, comparison, listener)
     return decision
+
+
+def _evidence(results: Sequence[Result], judged: Sequence[str], look: Look, design: _Design) -> Evidence:
+    """One interim analysis, which settles nothing that cut answers or lost samples could reverse."""
+
+    def examined(pair: Sequence[Result], ids: Sequence[str]) -> Evidence:
+        a, b = (sample_counts(result, ids) for result in pair)
+        return examine(a, b, look, design.looks[-1], design.question, [design.groups[name] for name in ids])
+
+    (baseline, candidate), asked = results, asked_problems(results)
+    if_uncut = [examined(pair, judged) for pair in extremes(baseline, candidate)]
+    if_judged = [examined(pair, asked) for pair in lost_extremes(baseline, candidate, asked)]
+    evidence = with_cut_answers(examined(results, judged), if_uncut, design.question)
+    return with_lost_samples(evidence, if_judged, design.question)
 
 
 def plan_decision(
@@ -392,9 +406,9 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
 
 
 def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
-    """Apply the limit of `_check_complete` to the `problems` of a stored result, whose parts hide unjudged samples."""
+    """Apply the limit of `_check_complete` to the `problems` of a stored result, before anything is sampled."""
     expected = len(problems) * (result.run_record.samples or 0)  # not known for a file of samples
-    judged = sum(n for n, _ in sample_counts(result, [without_home(problem.id) for problem in problems]))
+    judged = sum(count.n for problem in problems if (count := (result.problems or {}).get(without_home(problem.id))))
     if result.unscored and judged < _MIN_JUDGED_SHARE * expected:
         reason = f"{expected - judged} of {expected} samples of {quote_path(result.path)} have no verdict"
         raise EngineError(f"no decision: {reason}; fix the cause, and resume its run")

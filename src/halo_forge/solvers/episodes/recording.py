@@ -87,7 +87,7 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
     if ending is Ending.CONTEXT_FULL and not steps:  # not even the task fitted
         finish_reason = FinishReason.CONTEXT
     anomalies = {Anomaly(name) for step in steps for name in step.anomalies}
-    anomalies -= {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP}  # these end a reply, and not the episode
+    anomalies -= {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP, Anomaly.REDRAWN}  # these concern only one reply
     unexpected_models = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
     return Sample(
         problem.id,

@@ -25,6 +25,7 @@ from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, TooFewProblems, UserError
 from halo_forge.models.base import capabilities
 from halo_forge.models.remote.engine import OpenAIEngine
+from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.problems import load_problems
 from halo_forge.report.decision_text import to_markdown
 from halo_forge.report.terminal import render
@@ -63,7 +64,7 @@ from support.running import (
     write_lines,
     write_problems,
 )
-from support.serving import serving
+from support.serving import Act, Body, delta, prompt_of, serving, stream
 from support.writer import Writer
 
 IDS = "abcdefgh"
@@ -984,3 +985,19 @@ def test_the_stopped_run_of_a_bare_url_is_found() -> None:
     Path("results/bad-p.json").unlink()
     write_lines("results/bad-p.pending.jsonl", [{"run": {"model": {"source": "http://host/v1#bad"}}}])
     assert len(earlier_runs("http---host-v1", spec(), load_problems("p.jsonl"))) == 1
+
+
+def test_a_difference_that_lost_samples_could_undo_is_not_settled(monkeypatch: pytest.MonkeyPatch) -> None:
+    def gateway(number: int, body: Body) -> Act:
+        return stream(delta(content="so")) if "Say ok, a." in prompt_of(body) else Writer()(number, body)
+
+    monkeypatch.setattr(RetryPolicy, "delay_s", lambda *_: 0)
+    write_problems("abcdefghijkl")
+    write_answers("half.jsonl", **{name: [RIGHT if name < "g" else NO_CODE] for name in "abcdefghijkl"})
+    settings = DecideSettings(max_samples=1, hardware_metrics=False)
+    with serving(gateway) as server:
+        decision = decide(
+            ["scripted:half.jsonl", f"{server.url}#tiny"], "p.jsonl", settings, Events(), threading.Event()
+        )
+    assert decision.finding is Conclusion.UNDECIDED
+    assert "depends on the samples of tiny that have no verdict" in to_markdown(decision)

@@ -1,0 +1,172 @@
+"""A request that breaks is paid for, and a service's refusal loses no answer."""
+
+from __future__ import annotations
+
+import math
+import os
+import random
+import threading
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from statistics import fmean
+
+import pytest
+
+from halo_forge.comparison import side_by_side
+from halo_forge.models.remote import engine
+from halo_forge.models.remote.http import RetryPolicy
+from halo_forge.types.events import Progress
+from support.running import RIGHT, read_json, read_lines, refusal, run, write_problems
+from support.serving import Act, Body, End, delta, error, prompt_of, serving, stream
+
+pytestmark = [pytest.mark.usefixtures("folder"), pytest.mark.slow]
+
+FIRST_SEED = int(os.environ.get("FIRST_SEED", "0"))
+PRICES = {"price_in": 0, "price_out": 100}
+TOKENS_PER_USD, TOKENS_PER_S = 10_000, 100_000
+# The median and the 95th percentile of the tokens in published answers of Qwen3-Coder, Qwen3.6 and Gemma 4.
+PUBLISHED = [(341, 623), (169, 687), (768, 2141), (1885, 5609), (2596, 7830)]
+BROKEN, TIMED_OUT, SILENT = stream(delta(role="assistant")), error(504, "too late"), Act(b"", end=End.STALL)
+
+
+@pytest.fixture(autouse=True)
+def _short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(RetryPolicy, "delay_s", lambda *_: 0.002)
+
+
+def answered(tokens: int = 1000) -> Act:
+    choice = {"message": {"content": RIGHT}, "finish_reason": "stop"}
+    return Act({"choices": [choice], "usage": {"prompt_tokens": 20, "completion_tokens": tokens}})
+
+
+def published_lengths(draw: random.Random) -> list[int]:
+    median, high = draw.choice(PUBLISHED)
+    return [math.ceil(median * draw.lognormvariate(0, math.log(high / median) / 1.645)) for _ in range(200)]
+
+
+@dataclass
+class Gateway:
+    """It hides the thinking, loses the answers above `patience` and some others, and bills each of them in full.
+
+    Attributes:
+        left_by_kill: the run's files as they were at the request `kill_at`. Later requests are refused, and free.
+    """
+
+    lengths: Sequence[int]
+    patience: float
+    chance: float
+    failure: Act
+    kill_at: float = math.inf
+    left_by_kill: dict[Path, bytes] = field(default_factory=dict)
+    bill: float = 0.0
+
+    def __call__(self, number: int, body: Body) -> Act:
+        if number > self.kill_at:
+            return error(429, "gone", "insufficient_quota")
+        if number == self.kill_at:
+            self.left_by_kill = {file: file.read_bytes() for file in Path().glob("r.*.jsonl")}
+
+        whole = random.Random(f"{prompt_of(body)} {body.get('seed')}").choice(self.lengths)
+        tokens, draw = min(whole, body["max_tokens"]), random.Random(f"{whole} {number}")
+        self.bill += tokens / TOKENS_PER_USD
+        if draw.random() < self.chance:
+            return replace(BROKEN, after_s=draw.uniform(0, tokens) / TOKENS_PER_S)
+        act = self.failure if tokens > self.patience else answered(tokens)
+        return replace(act, after_s=min(tokens, self.patience) / TOKENS_PER_S)
+
+
+@pytest.mark.repeats(3)
+@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 200))
+def test_the_bill_stays_near_the_limit_through_breaks_time_outs_and_kills(
+    seed: int, monkeypatch: pytest.MonkeyPatch, record_property: Callable[[str, object], None]
+) -> None:
+    monkeypatch.setattr(engine, "_BASE_TIMEOUT_S", 0.4)
+    monkeypatch.setattr(engine, "_TIMEOUT_PER_TOKEN_S", 0)
+    draw = random.Random(seed)
+    lengths = sorted(published_lengths(draw))
+    patience = draw.choice([math.inf, lengths[int(draw.uniform(0.7, 0.98) * len(lengths))]])
+    gateway = Gateway(lengths, patience, draw.choice([0, 0.03, 0.2]), draw.choice([BROKEN, TIMED_OUT, SILENT]))
+    max_tokens = draw.choice([None, lengths[-1] + 1])
+    limit = 120 * fmean(lengths) / TOKENS_PER_USD * 2 ** draw.uniform(-3, 2)
+
+    write_problems("ab")
+    settings = {"samples": 60, "seed": seed, "max_tokens": max_tokens, "concurrency": draw.choice([4, 16, 64])}
+    with serving(gateway) as server:
+        for requests in [*(draw.randrange(1, 60) for _ in range(draw.randrange(3))), math.inf]:
+            gateway.kill_at, gateway.left_by_kill = len(server.asked) + requests, {}
+            run(model=server.url, max_cost=limit, **settings, **PRICES)
+            for file in {*Path().glob("r.*.jsonl"), *gateway.left_by_kill} if gateway.left_by_kill else ():
+                file.write_bytes(gateway.left_by_kill.get(file, b""))
+
+    allowed = max(0.05 * limit, 2 * (max_tokens or 36_864) / TOKENS_PER_USD)
+    record_property("bill, limit and allowed excess", (gateway.bill, limit, allowed))
+    assert 0 < gateway.bill <= limit + allowed
+
+
+@pytest.mark.smoke
+@pytest.mark.parametrize(("failure", "estimated"), [(BROKEN, 0.2), (TIMED_OUT, 0.2), (error(429, "later"), 0)])
+def test_a_broken_request_is_estimated_apart_and_a_refused_one_is_free(failure: Act, estimated: float) -> None:
+    with serving(lambda number, _: answered() if number else failure) as server:
+        result, events = run(model=server.url, samples=1, limit=1, max_tokens=2000, **PRICES)
+    assert read_json("r.json")["spending"] == {"known": 0.1, "estimated": estimated}
+    assert (events.of(Progress)[-1].spent_estimated, result.samples.redrawn) == (estimated, bool(estimated))
+
+
+def test_our_own_time_out_is_paid_however_soon_it_comes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(engine, "_BASE_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(engine, "_TIMEOUT_PER_TOKEN_S", 0)
+    with serving(lambda *_: SILENT) as server:
+        result, _ = run(model=server.url, samples=1, limit=1, max_tokens=2000, max_cost=0.5, **PRICES)
+    assert result.spending.estimated == 0.4
+
+
+def test_answers_that_were_drawn_again_get_a_warning_also_after_resuming() -> None:
+    with serving(lambda number, _: BROKEN if number < 10 else answered()) as server:
+        assert run(model=server.url, limit=1)[0].lost == {"a": 2}
+        result, _ = run(model=server.url, limit=1, samples=4)
+    assert any(warning.startswith("2 of 4 samples broke off") for warning in result.warnings)
+
+
+@pytest.mark.parametrize(("status", "kind"), [(429, "insufficient_quota"), (400, "invalid"), (403, "")])
+def test_a_fatal_refusal_keeps_the_running_answers_and_the_run_resumes(status: int, kind: str) -> None:
+    refused = Act({"error": {"message": "All gone.", "type": kind, "code": "new"}}, status)
+    has_refused, cap = threading.Event(), 6
+
+    def capped(number: int, body: Body) -> Act:
+        if number >= cap:
+            threading.Timer(0.3, has_refused.set).start()
+            return refused
+        return replace(answered(), until=has_refused if number >= 4 else None)
+
+    with serving(capped) as server:
+        result, events = run(model=server.url, limit=1, samples=40, concurrency=4)
+        assert (result.samples.total, result.missing + result.unscored) == (6, 34)
+        assert any("stopped early" in note and "All gone." in note for note in events.notes)
+        assert len(server.asked) < 30
+
+        before, cap = len(server.asked), 1000
+        assert run(model=server.url, limit=1, samples=40)[0].samples.total == 40
+        assert len(server.asked) == before + 34
+
+
+def test_a_revoked_key_is_the_users_mistake_and_keeps_the_running_answers_too() -> None:
+    with serving(lambda number, _: error(401, "revoked") if number > 2 else replace(answered(), after_s=0.3)) as server:
+        assert "revoked" in refusal(run, model=server.url, limit=1, samples=8, concurrency=4)
+    assert len(read_lines("r.samples.jsonl")) == 3
+
+
+def test_a_cap_that_is_still_there_stops_the_resumed_run_in_the_same_way() -> None:
+    with serving(lambda number, _: error(400, "All gone.") if number else answered()) as server:
+        run(model=server.url, limit=1, samples=1, **PRICES)
+        result, events = run(model=server.url, limit=1, samples=40, **PRICES)
+    assert (result.missing, "now refuses: HTTP 400: All gone." in events.notes[-1]) == (39, True)
+
+
+def test_a_run_that_its_limit_has_stopped_has_no_interval_and_wins_nothing() -> None:
+    write_problems("abcdefgh")
+    with serving(lambda *_: answered()) as server:
+        stopped, _ = run(model=server.url, samples=1, max_cost=0.55, **PRICES)
+        whole, _ = run(model=server.url, samples=1, output="whole.json")
+    assert (stopped.rates["pass@1"].low, read_json("r.json")["intervals"]["pass_at_k"]) == (None, {})
+    assert side_by_side([whole, stopped], force=True).headline.startswith("No verdict while a run is unfinished")
