@@ -239,6 +239,6 @@ def test_a_live_run_is_followed_to_its_end(browser: Any, tmp_path: Path, monkeyp
         expect(tab.get_by_label("Messages")).to_contain_text("only solution.py is judged: other.txt")
         expect(tab.get_by_label("Reference")).to_have_text("print(1)")
         expect(tab.locator("p.running")).to_have_count(0)
-        expect(tab.locator(".tiles")).to_contain_text("100.0%")
+        expect(tab.locator(".scores")).to_contain_text("100.0%")
         assert run.result().passed == 1
         page.check()

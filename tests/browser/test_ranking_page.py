@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from itertools import combinations
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from halo_forge.comparison import compare
+from halo_forge.report.html import evidences_of, to_html
 from support.comparing import write_result
 from support.viewing import viewing
 
@@ -38,9 +41,28 @@ def test_runs_are_searched_sorted_selected_and_ranked(browser: Any, tmp_path: Pa
 
         click("Compare the ticked runs")
         page.wait_for_selector(".problem-grid")
-        assert "coder-trial.json is left out" in page.inner_text(".remarks")
-        assert letters("#summary tbody th") == letters(".problem-grid thead th + th") == "bdcea"
+        assert "coder-trial.json is left out" in page.text_content(".remarks")
+        assert letters(".scores tbody th") == letters(".problem-grid thead th + th") == "bdcea"
         assert page.locator("#summary rect").first.get_attribute("width") == "95.0%"
-        for order in ("abcde", "edcba", "bdcea"):
+        for order in ("bacde", "bedca", "bdcea"):  # the leader stays in its group
             click("model")
-            assert letters("#summary tbody th") == order
+            assert letters(".scores tbody th") == order
+
+
+def test_twelve_models_and_their_charts_fit_one_screen_without_overlaps(browser: Any, tmp_path: Path) -> None:
+    for n in range(12):
+        costs = {"run.model.size_bytes": (1 + n % 5) * 10**9, "tokens.per_second": 20 + 9 * (n % 4)}
+        write_result(tmp_path / f"Coder-{n}B.json", [(1, int(i < 60 - 2 * n)) for i in range(70)], **costs)
+    ranked = compare([tmp_path])
+
+    with browser.new_page(viewport={"width": 1280, "height": 900}) as page:
+        page.set_content(to_html(ranked, evidences_of(ranked)).decode())
+        charts, names = (
+            page.locator(selector).evaluate_all("all => all.map(one => one.getBoundingClientRect().toJSON())")
+            for selector in (".on-desktop", ".on-desktop .point")
+        )
+
+    assert (len(charts), len(names)) == (2, 24)
+    assert all(chart["bottom"] <= 900 for chart in charts)
+    for a, b in combinations(names, 2):
+        assert a["right"] <= b["left"] or b["right"] <= a["left"] or a["bottom"] <= b["top"] or b["bottom"] <= a["top"]

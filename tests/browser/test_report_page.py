@@ -142,7 +142,7 @@ def test_the_first_screen_has_the_score_and_the_first_problems_with_their_tasks(
 ) -> None:
     page = Watched.opened(browser, folder / name, viewport={"width": 1400, "height": 900})
     tab = page.tab
-    expect(tab.locator(".tiles, #summary").get_by_text("pass@1", exact=True)).to_be_in_viewport(ratio=1)
+    expect(tab.locator(".scores").get_by_text("pass@1", exact=True)).to_be_in_viewport(ratio=1)
     expect(tab.locator("#problems li").nth(4)).to_be_in_viewport(ratio=1)
     expect(tab.locator(".task").first).to_contain_text(re.compile(r"^def has_close_elements\("))
     tab.get_by_label("Show").select_option("never solved")

@@ -12,6 +12,8 @@ from typing import Any
 
 import pytest
 
+from halo_forge.comparison import tabulate
+
 pytest.importorskip("inspect_ai", reason="needs the extra inspect")
 
 import anyio
@@ -137,6 +139,16 @@ def test_a_log_gives_inspects_score(log_format: str, tmp_path: Path) -> None:
     accuracy = log.results.scores[0].metrics["accuracy"].value
     scores = f"(2 ValueError): pass@1 is 62.5% with these lost trials as failures, and {accuracy:.1%} without"
     assert scores in str(hf.load_result(log.location))
+
+
+def test_a_log_with_partial_credit_shows_inspects_score_first() -> None:
+    from inspect_ai.scorer import f1
+
+    task = inspect_ai.Task(
+        [Sample("-", target=text) for text in ("x y", "x z")], solver=replies(lambda _: "x y"), scorer=f1()
+    )
+    (log,) = inspect_ai.eval(task, model=None, display="none")
+    assert "75.0% in Inspect, with partial credit, and 50.0%" in tabulate([hf.load_result(log.location)]).headline
 
 
 def test_the_scorer_refuses_samples_without_tests() -> None:

@@ -132,7 +132,7 @@ def test_five_checkpoints(halo: CommandLine) -> None:
     for i in range(5):
         write_result(halo.directory / f"cycle_{i}.json", [(10, min(10, j % 7 + i)) for j in range(60)])
     out = compare(halo, ".").out
-    assert out.splitlines()[1] == "Best at pass@1: cycle_4 (69.0%). Distinguishable from all the others."
+    assert out.splitlines()[1] == "cycle_4 is the best, with 69.0%."
     assert "p (Holm)" in out
     assert "cycle_1, cycle_2, cycle_3, cycle_4 against cycle_0: better." in out
     assert compare(halo, ".", "--verbose").out.count("(Holm, 10 pairs)") == 4

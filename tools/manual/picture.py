@@ -1,7 +1,7 @@
 """Makes the README's picture of the report: ``python -m tools.manual.picture RESULT…``.
 
-The README shows the answers of runs 06, 10, 13 and 28 in data/results/humaneval of kuk/simple-evals-ru, as judged by
-``benchmark score --prompts humaneval --k 1``. Chromium has to be on the PATH.
+The README shows the answers of runs 06, 10, 11, 13 to 17, 19, 20, 28 and 30 in data/results/humaneval of
+kuk/simple-evals-ru, as judged by ``benchmark score --prompts humaneval --k 1``. Chromium has to be on the PATH.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from halo_forge.cli import STOPPED
 _STDERR = 2
 _ERROR_HANDLER = "halo-forge-plain"
 # ASCII substitutes for the symbols that we print. Other characters may be part of a name or path, so they are escaped.
-_ASCII_FORMS = {"█": "#", "─": "-", "│": "|", "·": "-", "…": "...", "±": "+/-", "★": "*", "≈": "~", "→": "->"}
+_ASCII_FORMS = {"█": "#", "─": "-", "│": "|", "·": "-", "…": "...", "±": "+/-", "→": "->"}
 
 try:
     import signal

@@ -16,6 +16,7 @@ from halo_forge.report import comparison_terminal
 from halo_forge.report.caveat_text import named_caveat_lines, remark_line
 from halo_forge.report.comparison_formats import to_csv, to_json
 from halo_forge.report.comparison_terminal import gate_texts
+from halo_forge.report.ranking_text import shows_differences
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
 from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import render
@@ -63,7 +64,7 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
     """
     comparisons = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
     results = [row.result for part in comparisons for row in part.rows]
-    if len({result.name for result in results}) < 2:
+    if len({result.name for result in results}) < 2 or not shows_differences(compared):
         return
     first = next(result for result in results if result.name == compared.baseline)
     why = "it was named first"

@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from statistics import fmean
 
+from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.comparison.gate import Gate
-from halo_forge.comparison.resources import TradeOff, trade_offs
+from halo_forge.comparison.resources import ScoredResults
 from halo_forge.comparison.types import Compared, Comparison, Place, Row, caveat_lines, measure_name
 from halo_forge.results.schema import Result
 from halo_forge.types import Caveat, Estimate
@@ -29,6 +30,7 @@ class Standing(StrEnum):
         return cls.TIED if place.may_be_best else cls.BEHIND
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Leaderboard(Compared):
     """A table with a row per model and a column per benchmark. A model may lack a result on some benchmarks.
@@ -37,6 +39,7 @@ class Leaderboard(Compared):
         ks: the values of k for which pass@k is shown. The first k decides the standings.
         benchmarks: by name. The results in each comparison are named after their models.
         remarks, forced: notes for the reader, and the reasons against comparing that ``--force`` overrode.
+        is_baseline_chosen: whether the user has named the baseline.
     """
 
     ks: tuple[int, ...]
@@ -45,6 +48,7 @@ class Leaderboard(Compared):
     benchmarks: Mapping[str, Comparison]
     remarks: tuple[str, ...] = ()
     forced: tuple[str, ...] = ()
+    is_baseline_chosen: bool = False
 
     @property
     def k(self) -> int:
@@ -57,9 +61,18 @@ class Leaderboard(Compared):
 
     @property
     def unranked_benchmarks(self) -> list[str]:
-        """Those that only one of many models has tried. In the mean, they would leave all others without a rank."""
-        is_ranking = self.gate is None and any(len(part.rows) > 2 for part in self.benchmarks.values())
-        return [name for name, part in self.benchmarks.items() if is_ranking and len(part.rows) == 1]
+        """Those that are not in the mean, because half of the models or more would then have no rank."""
+        if self.gate is not None or len(self.models) <= 2:
+            return []
+        widest_first = sorted(self.benchmarks.items(), key=lambda item: (-len(item[1].rows), item[0]))
+        ranked, left_out = set(widest_first[0][1].models), []
+        for name, part in widest_first:
+            shared = ranked.intersection(part.models)
+            if shared == ranked or 2 * len(shared) > len(self.models):
+                ranked = shared
+            else:
+                left_out.append(name)
+        return left_out
 
     @property
     def tries(self) -> int:
@@ -93,15 +106,14 @@ class Leaderboard(Compared):
         return fmean(scores) if len(scores) == len(rows) else None
 
     @property
-    def trade_offs(self) -> tuple[TradeOff, ...]:
-        """The mean score against file size, memory, speed, energy and cost, over the benchmarks of the mean."""
+    def scored_results(self) -> ScoredResults:
         if len(self.benchmarks) == 1:
-            return next(iter(self.benchmarks.values())).trade_offs
+            return next(iter(self.benchmarks.values())).scored_results
         scores = {model: Estimate(self.mean(model), None, None, 0, 0) for model in self.models}
         scores |= {model: place.mean for model, place in self.ranking.items()}
         results = [row.result for part in self.parts for row in part.rows]
         own = {model: [result for result in results if result.name == model] for model in scores}
-        return trade_offs({model: (score, own[model]) for model, score in scores.items() if own[model]})
+        return {model: (score, own[model]) for model, score in scores.items() if own[model]}
 
     @property
     def gate(self) -> Gate | None:

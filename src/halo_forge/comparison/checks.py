@@ -86,6 +86,7 @@ def remarks(results: Sequence[Result]) -> list[str]:
         *_differing_settings(results, may_differ(results)),
         *_sandbox_note(results),
         *_energy_note(results),
+        *_concurrency_note(results),
         *(f"{path}: its tokens and its cost are estimates" for path in estimated),
     ]
 
@@ -101,6 +102,11 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
         *_prompt_style_notes(results),
         *_stop_after_code_warning(_prompted_by_us(results)),
     ]
+
+
+def _concurrency_note(results: Sequence[Result]) -> Iterator[str]:
+    values = {result.path: result.timing.concurrency for result in results if result.timing.concurrency}
+    return _if_different("concurrency", values, "; a busier server may take longer for an answer")
 
 
 def _written_by_us(results: Sequence[Result]) -> list[Result]:

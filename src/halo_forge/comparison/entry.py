@@ -93,7 +93,7 @@ def tabulate(
         table = leaderboard(
             cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries, all_pairs=all_pairs
         )
-    return replace(table, remarks=(*notes, *table.remarks))
+    return replace(table, remarks=(*notes, *table.remarks), is_baseline_chosen=baseline is not None)
 
 
 def leaderboard(

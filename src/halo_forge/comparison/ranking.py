@@ -12,7 +12,7 @@ from halo_forge.comparison.checks import common_problems
 from halo_forge.comparison.cut_answers import extremes
 from halo_forge.comparison.lost_samples import asked_problems, with_lost
 from halo_forge.comparison.selection import Scores, is_above_0, level, winners_against
-from halo_forge.comparison.types import Comparison, Place
+from halo_forge.comparison.types import ROUNDING, Comparison, Place
 from halo_forge.metrics import mean_over_sets, pass_at_k
 from halo_forge.results.schema import Result
 
@@ -41,6 +41,37 @@ def rank(benchmarks: Sequence[Comparison]) -> dict[str, Place]:
         name: Place(bisect_left(ordered, keys[name]) + 1, means[name], beaten_by.get(name))
         for name in sorted(names, key=keys.__getitem__)
     }
+
+
+def sensitive_models(
+    benchmarks: Sequence[Comparison], ranking: Mapping[str, Place], doubts: Mapping[str, float]
+) -> set[str]:
+    """The models whose standing against the first could change, if their means were wrong by their `doubts`."""
+    if not doubts:
+        return set()
+    problems = _Problems(benchmarks, common_problems)
+    columns = [part.named_results for part in benchmarks]
+    scores = {name: problems.scores([column[name] for column in columns]) for name in ranking}
+    perfect = np.bincount(problems.units, [1 / len(ids) for ids in problems.ids for _ in ids]).astype(np.float64)
+    alpha = level(len(ranking))
+
+    def moved(name: str, target: Scores) -> Scores:
+        """A model's scores after one observation after another has moved to `target`, as far as its doubt allows."""
+        room = np.abs(target - scores[name])
+        spent = np.minimum(np.cumsum(room), doubts.get(name, 0) * len(benchmarks))
+        return scores[name] + np.sign(target - scores[name]) * np.diff(spent, prepend=0)
+
+    def standing(gaps: Scores) -> tuple[bool, bool]:
+        return bool(gaps.sum() > ROUNDING), is_above_0(gaps, alpha)
+
+    first, *others = ranking
+    sensitive = set()
+    for name in others:
+        widest = moved(first, perfect) - moved(name, 0 * perfect)
+        narrowest = moved(first, 0 * perfect) - moved(name, perfect)
+        if standing(widest) != standing(narrowest):
+            sensitive |= {first, name}
+    return sensitive & doubts.keys()
 
 
 class _Problems:

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from halo_forge.results.hardware.devices import is_remote
 from halo_forge.results.hardware.reserved import reserving_engine
 from halo_forge.results.other_tools.trials import ImportedResult
 from halo_forge.results.schema import Result
+from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate
 from halo_forge.types.plan import total
+
+ScoredResults = Mapping[str, tuple[Estimate, Sequence[Result]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +24,7 @@ class Resource:
         key: its name in JSON, in CSV and in the names of figures.
         unit: the unit in tables, after the amount is multiplied by `scale`.
         of: computes the amount from a model's results on one benchmark or several; ``None`` if any of them lacks it.
+        superlative, per: in a sentence, the word for the best model, and the words after its amount.
     """
 
     key: str
@@ -29,6 +33,8 @@ class Resource:
     of: Callable[[Sequence[Result]], float | None]
     scale: float = 1.0
     more_is_better: bool = False
+    superlative: str = "smallest"
+    per: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +60,10 @@ class TradeOff:
         return len({point.amount for point in self.points.values()}) > 1
 
 
-def trade_offs(models: Mapping[str, tuple[Estimate, Sequence[Result]]]) -> tuple[TradeOff, ...]:
-    """A `TradeOff` for each resource that is known for any model. `models` maps names to score and results."""
+def trade_offs(models: ScoredResults, resources: Sequence[Resource] = ()) -> tuple[TradeOff, ...]:
+    """A `TradeOff` for each of `resources`, by default of `RESOURCES`, that is known for any model."""
     known_trade_offs = []
-    for resource in RESOURCES:
+    for resource in resources or RESOURCES:
         sign = 1 if resource.more_is_better else -1
         merits = {}  # each model's score and amount, with signs such that more is better
         for name, (score, results) in models.items():
@@ -101,6 +107,20 @@ def _speed(results: Sequence[Result]) -> float | None:
     if len(results) == 1:
         return results[0].tokens.per_second
     return _ratio((r.tokens.completion for r in results), map(_generation_s, results))
+
+
+def _local_speed(results: Sequence[Result]) -> float | None:
+    """A server's tokens per second depend on our concurrency and on its longest answer, so they rank nothing."""
+    return None if any(result.run_record.model.engine == "openai" for result in results) else _speed(results)
+
+
+def _answer_time(results: Sequence[Result]) -> float | None:
+    """The median time of an answer. As in the score, every benchmark counts the same."""
+    return _ratio((result.timing.median_answer_time for result in results), [len(results)])
+
+
+def _answer_cost(results: Sequence[Result]) -> float | None:
+    return _ratio(map(_total_cost, results), (None if r.agent else first_try(r).generated_samples for r in results))
 
 
 def _generation_s(result: Result) -> float | None:
@@ -149,16 +169,43 @@ def _ratio(dividends: Iterable[float | None], divisors: Iterable[float | None]) 
     return float(f"{numerator / denominator:.12g}")  # equal ratios may differ by rounding errors
 
 
-RESOURCES = (
-    Resource("size_bytes", "file size", "GB", _size, scale=1e-9),
-    Resource("peak_memory_gb", "peak memory", "GiB", _memory),
-    Resource("gpu_peak_memory_gb", "peak GPU memory", "GiB", _gpu_memory),
-    Resource("tokens_per_second", "speed", "tokens/s", _speed, more_is_better=True),
-    Resource("wh_per_solved", "energy per solved problem", "Wh", _energy),
-    Resource("cost_per_solved", "cost per solved problem", "USD", _cost),
+_SIZE = Resource("size_bytes", "file size", "GB", _size, scale=1e-9)
+_MEMORY = Resource("peak_memory_gb", "peak memory", "GiB", _memory, per=" of memory")
+_GPU_MEMORY = Resource("gpu_peak_memory_gb", "peak GPU memory", "GiB", _gpu_memory, per=" of GPU memory")
+_SPEED = Resource("tokens_per_second", "speed", "tokens/s", _speed, more_is_better=True, superlative="fastest")
+_ENERGY = Resource("wh_per_solved", "energy per solved problem", "Wh", _energy)
+_SOLVED_COST = Resource("cost_per_solved", "cost per solved problem", "USD", _cost)
+_EPISODE_TOKENS = (
     Resource("prompt_tokens_per_episode", "tokens in per episode", "tokens", _per_episode(lambda r: r.tokens.prompt)),
     Resource(
         "completion_tokens_per_episode", "tokens out per episode", "tokens", _per_episode(lambda r: r.tokens.completion)
     ),
-    Resource("cost_per_episode", "cost per episode", "USD", _per_episode(_total_cost)),
 )
+_EPISODE_COST = Resource(
+    "cost_per_episode", "cost per episode", "USD", _per_episode(_total_cost), superlative="cheapest", per=" per episode"
+)
+_ANSWER_COST = Resource(
+    "cost_per_answer",
+    "cost of 1,000 answers",
+    "USD",
+    _answer_cost,
+    1000,
+    superlative="cheapest",
+    per=" per 1,000 answers",
+)
+
+RESOURCES = (_SIZE, _MEMORY, _GPU_MEMORY, _SPEED, _ENERGY, _SOLVED_COST, *_EPISODE_TOKENS, _EPISODE_COST)
+"""Those of JSON, CSV and the figures."""
+
+# A ranking shows one cost and one time. These are in the order of preference.
+COSTS = (_EPISODE_COST, _ANSWER_COST, _SIZE, _GPU_MEMORY, _MEMORY)
+TIMES = (
+    Resource("answer_time", "time for an answer", "s", _answer_time, superlative="fastest"),
+    replace(_SPEED, of=_local_speed),
+)
+SHOWN_RESOURCES = (
+    *(_SIZE, _MEMORY, _GPU_MEMORY, *TIMES, _ENERGY, _ANSWER_COST),
+    replace(_SOLVED_COST, title="cost of 1,000 solved", scale=1000),
+    *(*_EPISODE_TOKENS, _EPISODE_COST),
+)
+"""Those of the tables that people read."""

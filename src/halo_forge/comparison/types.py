@@ -15,7 +15,7 @@ from pkgutil import resolve_name
 
 from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.comparison.gate import Gate
-from halo_forge.comparison.resources import TradeOff, trade_offs
+from halo_forge.comparison.resources import ScoredResults, TradeOff, trade_offs
 from halo_forge.results.schema import Result
 from halo_forge.types import Caveat, Estimate, JSONObject
 from halo_forge.types.display import render
@@ -170,6 +170,16 @@ class Compared(ABC):
         """The comparison on each benchmark that counts for the ranking."""
 
     @property
+    @abstractmethod
+    def scored_results(self) -> ScoredResults:
+        """Each model's score, with the results that it is from."""
+
+    @property
+    def trade_offs(self) -> tuple[TradeOff, ...]:
+        """The score against file size, memory, speed, energy and cost, as far as these are known."""
+        return trade_offs(self.scored_results)
+
+    @property
     def ranking(self) -> Mapping[str, Place]:
         """The places by name, best first. A model that lacks a benchmark has none."""
         if not hasattr(self, "_ranking"):
@@ -186,6 +196,7 @@ class Compared(ABC):
         return render("halo_forge.report.table_formats:to_plain_text", self)
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Comparison(Compared):
     """Several results side by side.
@@ -200,6 +211,7 @@ class Comparison(Compared):
         gate: the outcome of ``--require``; ``None`` without it.
         tries: if above 1, a sample has passed if any of this many tries has. pass@1 is then the rate after these tries.
         failed_by_all: the tests that every model failed, by the id of their task.
+        is_baseline_chosen: whether the user has named the baseline.
     """
 
     ks: tuple[int, ...]
@@ -212,6 +224,7 @@ class Comparison(Compared):
     gate: Gate | None = None
     tries: int = 1
     failed_by_all: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    is_baseline_chosen: bool = False
 
     def measure(self, k: int | None = None) -> str:
         """The display name of the score for `k`, such as ``pass@5``; by default, of the one that ranks the results."""
@@ -242,11 +255,8 @@ class Comparison(Compared):
         return [row.result.name for row in self.rows if row.result.is_partial]
 
     @property
-    def trade_offs(self) -> tuple[TradeOff, ...]:
-        """The score against file size, memory, speed, energy and cost, as far as these are known."""
-        if self.unfinished:
-            return ()
-        return trade_offs({row.result.name: (row.pass_at_k[self.k], [row.result]) for row in self.rows})
+    def scored_results(self) -> ScoredResults:
+        return {} if self.unfinished else {row.result.name: (row.pass_at_k[self.k], [row.result]) for row in self.rows}
 
     @property
     def caveats(self) -> list[str]:

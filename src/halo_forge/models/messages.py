@@ -17,7 +17,7 @@ from halo_forge import _compat
 from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.answers.extract.function_end import FunctionEnd
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, SamplingOverrides
-from halo_forge.types.usage import NO_TOKENS, HasUsage
+from halo_forge.types.usage import NO_TOKENS, HasUsage, Latency
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
 _SEED_STRIDE = 1_000_003  # more than a problem has samples
@@ -277,6 +277,7 @@ class Reply(HasUsage):
     broken_call_text: str | None = None
     stated_cost: float | None = None
     listed_cost: float | None = None
+    latency: Latency | None = field(default=None, compare=False)
 
     @property
     def key(self) -> tuple[str, int]:

@@ -15,7 +15,6 @@ from halo_forge.types import Caveat
 from halo_forge.types.events import WARNING_LABEL, WarningText
 
 if TYPE_CHECKING:
-    from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.results.schema import Result
 
 
@@ -50,7 +49,7 @@ _NOTE_TEXTS = {
     "in_process": "tests ran in one process with the model's code, so a model that cheats could forge a pass",
     "not_official_images": "the tests did not run in SWE-bench's official images (docs/reference/swe-bench.md)",
 }
-_SMALL_SHARE = 0.01  # of the samples, so a point of pass@1
+SMALL_SHARE = 0.01  # of the samples, so a point of pass@1
 _OF_THE_WHOLE_RUN = ("unfinished", "incomplete", "incomplete_later")  # they also say how to finish it
 _STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
 
@@ -85,9 +84,14 @@ def _share(caveat: Caveat, result: Result | None) -> float:
     return min(1, caveat.problems / result.total) if caveat.problems and result.total else 1
 
 
+def doubtful_share(caveats: Iterable[Caveat], result: Result) -> float:
+    """How far the caveats of a result can move its pass@1 together."""
+    return min(1, sum(_share(caveat, result) for caveat in caveats if caveat.kind not in _NOTE_TEXTS))
+
+
 def severity_of(caveat: Caveat, result: Result | None = None) -> Severity:
     """How serious a caveat is for its `result`. Unknown kinds, such as those of plug-ins, are warnings."""
-    if caveat.kind in _NOTE_TEXTS or _share(caveat, result) < _SMALL_SHARE:
+    if caveat.kind in _NOTE_TEXTS or _share(caveat, result) < SMALL_SHARE:
         return Severity.NOTE
     return Severity.FAULT if caveat.kind.removesuffix("_later") in _FAULT_KINDS else Severity.WARNING
 
@@ -124,12 +128,6 @@ def named_caveat_lines(
     ordered = sorted(by_kind, key=ranks.__getitem__)
     lines = [CaveatLine(ranks[kind][1], sentence) for kind in ordered for sentence in caveat_lines(by_kind[kind])]
     return [*lines, *_combined_note([caveat for _, caveat in listed])]
-
-
-def compared_lines(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> list[CaveatLine]:
-    """The caveat lines of compared results. With `has_endings`, omit those that the table of episode endings shows."""
-    caveats = ((name, caveat) for name, caveat in compared.named_caveats if not (has_endings and ending_of(caveat)))
-    return named_caveat_lines(caveats, compared.named_results)
 
 
 def remark_line(remark: str) -> CaveatLine:

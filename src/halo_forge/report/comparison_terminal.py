@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterable, Iterator, Sequence
+import textwrap
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import groupby
 
 from rich.console import Console, Group, RenderableType
 from rich.measure import Measurement
@@ -16,7 +18,7 @@ from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.errors import pluralise
-from halo_forge.report.caveat_text import compared_lines, remark_line
+from halo_forge.report.caveat_text import remark_line
 from halo_forge.report.comparison_text import (
     Cell,
     against_baseline,
@@ -34,14 +36,24 @@ from halo_forge.report.cut_text import with_whole_commands
 from halo_forge.report.gate_text import WORST_FIRST, gate_lines
 from halo_forge.report.leaderboard_text import legend, score_tables
 from halo_forge.report.numbers import format_points
-from halo_forge.report.resource_text import differs_clearly, resource_legend, resource_table
+from halo_forge.report.ranking_summary import ScoreLine, compared_lines, practical_choice, scope, score_lines
+from halo_forge.report.ranking_text import shows_differences
+from halo_forge.report.resource_text import (
+    differs_clearly,
+    main_trade_offs,
+    resource_legend,
+    resource_table,
+    score_title,
+    shown_trade_offs,
+)
 from halo_forge.report.review import review_lines
 from halo_forge.report.terminal import number_table
 
 _MAX_CATEGORY_COLUMNS = 4  # maximum number of results side by side
 _MAX_NAME_WIDTH = 32
+_TITLE_WIDTH = 13  # of a ranking's columns
 _COST_COLUMNS = ("tokens", "tokens in", "tokens out", "time", "energy")
-_TONE_STYLES = {"better": "green", "worse": "red", "leading": "bold"}
+_TONE_STYLES = {"better": "green", "worse": "red", "leading": "bold blue", "heading": "dim"}
 _GATE_STYLES = {GateOutcome.PASSED: "bold green", GateOutcome.FAILED: "bold red", GateOutcome.UNDECIDED: "bold yellow"}
 _UNBOUNDED_WIDTH = 10_000  # in characters; used to measure a table's natural width
 
@@ -49,10 +61,12 @@ _UNBOUNDED_WIDTH = 10_000  # in characters; used to measure a table's natural wi
 def render(comparison: Comparison, console: Console) -> RenderableType:
     """The output, top to bottom. Without ``--verbose``, it has only what fits one screen for a few results."""
     shows_details = is_verbose() or len(comparison.rows) <= 2
-    pair = _pair_to_detail(comparison) if shows_details or comparison.gate is not None else None
+    has_pair = shows_differences(comparison) and (shows_details or comparison.gate is not None)
+    pair = _pair_to_detail(comparison) if has_pair else None
     return paragraphs(
-        gate_texts(comparison) or [with_whole_commands(comparison.headline, "bold")],
-        fitted_tables(comparison_table(comparison), console, optional=() if is_verbose() else _COST_COLUMNS),
+        gate_texts(comparison) or _heading(comparison),
+        _ranking_tables(comparison, console)
+        or fitted_tables(comparison_table(comparison), console, optional=() if is_verbose() else _COST_COLUMNS),
         fitted_tables(endings_table(comparison), console),
         compared_lines(comparison, has_endings=True),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
@@ -70,13 +84,53 @@ def render_leaderboard(board: Leaderboard, console: Console) -> RenderableType:
     main_table, *other_tables = score_tables(board)
     forced = [Text.assemble(("FORCED, not comparable: ", "bold red"), line) for line in board.forced]
     return paragraphs(
-        gate_texts(board) or [with_whole_commands(board.headline, "bold")],
-        [*fitted_tables(main_table, console), *(Text(line, "dim") for line in legend(board))],
+        gate_texts(board) or _heading(board),
+        [
+            *(_ranking_tables(board, console) or fitted_tables(main_table, console)),
+            *(Text(line, "dim") for line in legend(board)),
+        ],
         *(fitted_tables(table, console) for table in other_tables),
         compared_lines(board),
         resource_lines(board, console),
         [*forced, *map(remark_line, board.remarks)],
     )
+
+
+def _heading(compared: Comparison | Leaderboard) -> Iterator[RenderableType]:
+    yield with_whole_commands(compared.headline, "bold")
+    if choice := practical_choice(compared):
+        yield Text(choice)
+    if not shows_differences(compared):
+        yield Text(scope(compared), "dim")
+
+
+def _ranking_tables(compared: Comparison | Leaderboard, console: Console) -> Sequence[RenderableType]:
+    """A ranking with one line for each model; nothing if the full table is needed."""
+    if is_verbose() or shows_differences(compared):
+        return []
+    lines, title = score_lines(compared), score_title(compared)
+
+    def score(line: ScoreLine) -> dict[str, Cell]:
+        value = Cell(line.score.value, tone="leading" if line.is_leading else "")
+        return line.before | {title: value, "95% interval": Cell(line.score.below.replace("%", ""))}
+
+    whole = fitted_tables(_grouped(lines, lambda line: score(line) | line.details | line.costs), console)
+    if len(whole) == 1 or not lines[0].details:
+        return whole
+    main = fitted_tables(_grouped(lines, lambda line: score(line) | line.costs), console)
+    return [*main, Text(), *fitted_tables(_grouped(lines, lambda line: line.details), console)]
+
+
+def _grouped(lines: Sequence[ScoreLine], cells_of: Callable[[ScoreLine], dict[str, Cell]]) -> CellTable:
+    """A row for each line, and one for the heading of each group."""
+    titles = [textwrap.fill(title, _TITLE_WIDTH, break_long_words=False) for title in cells_of(lines[0])]
+    rows = []
+    for group, members in groupby(lines, key=lambda line: line.group):
+        rows.append({"model": Cell(group, tone="heading"), **dict.fromkeys(titles, Cell(""))})
+        for line in members:
+            name = Cell(f"{line.rank or '':>2} {line.name}", tone="leading" if line.is_leading else "")
+            rows.append({"model": name, **dict(zip(titles, cells_of(line).values(), strict=True))})
+    return rows
 
 
 def paragraphs(first: Iterable[RenderableType], *others: Iterable[RenderableType]) -> Group:
@@ -91,7 +145,11 @@ def paragraphs(first: Iterable[RenderableType], *others: Iterable[RenderableType
 def resource_lines(compared: Comparison | Leaderboard, console: Console) -> list[RenderableType]:
     """The table of size, memory, speed, energy and cost; nothing if the models hardly differ in them."""
     table = resource_table(compared)
-    if not table or not (is_verbose() or any(map(differs_clearly, compared.trade_offs))):
+    news = [item for item in shown_trade_offs(compared) if differs_clearly(item)]
+    if not shows_differences(compared):  # the ranking has columns of its own
+        units = {item.resource.unit for item in main_trade_offs(compared)}
+        news = [item for item in news if item.resource.unit not in units]
+    if not table or not (is_verbose() or news):
         return []
     return [*fitted_tables(table, console), *(Text(line, "dim") for line in resource_legend(compared))]
 
@@ -185,7 +243,9 @@ def _sentences(comparison: Comparison) -> Iterator[str]:
 def _category_table(comparison: Comparison) -> Table:
     names = [row.result.name for row in comparison.rows if row.result.name in comparison.categories[0].pass_at_k]
     column_names = sorted(names, key=lambda name: name != comparison.baseline)  # differences are against the baseline
-    if len(names) > _MAX_CATEGORY_COLUMNS:  # the baseline and the best of the others, because more would not fit
+    if not shows_differences(comparison):
+        column_names = list(comparison.ranking)[:_MAX_CATEGORY_COLUMNS]
+    elif len(names) > _MAX_CATEGORY_COLUMNS:  # the baseline and the best of the others, because more would not fit
         pair = _pair_to_detail(comparison)
         column_names = [best_first(comparison)[0].result.name] if pair is None else [pair.b, pair.a]
     table = number_table("category", "problems", *(f"{name}\n{comparison.measure()}" for name in column_names))

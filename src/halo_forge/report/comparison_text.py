@@ -27,7 +27,8 @@ from halo_forge.report.numbers import (
     format_significant,
     rounded_up,
 )
-from halo_forge.report.ranking_text import MAX_NAMED, contenders, named_contenders, shows_ranks, table_order
+from halo_forge.report.ranking_text import LEADING, ranking_headline, shows_differences, shows_ranks, table_order
+from halo_forge.results.other_tools.trials import own_score
 from halo_forge.results.schema import EndingCount
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate
@@ -35,6 +36,7 @@ from halo_forge.types.episode import Ending
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
 UNKNOWN = "n/a"
+OWN_SCORE = "Inspect's score"
 _MAX_LISTED_PROBLEMS = 6
 _Z_95 = 1.96  # half of a 95% interval, in standard errors
 
@@ -61,34 +63,11 @@ def headline(comparison: Comparison) -> str:
     ranked = best_first(comparison)
     if len(ranked) < 2:
         return "No verdict: fewer than two of these results have counts for problems that they share."
-    best, *others = ranked
+    if len(ranked) > 2:
+        return ranking_headline(comparison)
     if why_open := open_verdict(comparison):
         return f"No verdict: {why_open}"
-    if len(others) == 1:
-        return _pair_headline(comparison, best, others[0])
-    if _score(best, comparison.k) == _score(others[-1], comparison.k):
-        return f"The data cannot tell which is best: they all scored the same at {measure_within_limit(comparison)}."
-    tied = contenders(comparison)
-    worse = [name for name, place in comparison.ranking.items() if not place.may_be_best]
-    # The ranking's test is sharper than that of the pairs, whose sentences must not contradict the headline.
-    beaten = {
-        name
-        for pair in comparison.pairs
-        if pair.distinguishable and best.result.name in (pair.a, pair.b)
-        for name in (pair.a, pair.b)
-    }
-    pairs_agree = beaten.issuperset(worse)
-    score = format_percent(best.pass_at_k[comparison.k])
-    text = f"Best at {measure_within_limit(comparison)}: {best.result.name} ({score})."
-    if not tied:
-        return f"{text} {'Distinguishable from all the others' if pairs_agree else 'The ranking excludes all others'}."
-    if worse and (max(len(worse), len(tied)) > MAX_NAMED or not pairs_agree):
-        return f"{text} Not distinguishable from {named_contenders(comparison)}."
-    closest = next(row for row in others if row.result.name == tied[0])
-    why = _why_undecided(comparison, _pair_of(comparison, best, closest))
-    if not worse:
-        return f"{text} Not distinguishable from any of the others, {why}."
-    return f"{text} Distinguishable from {', '.join(worse)}; not distinguishable from {', '.join(tied)}, {why}."
+    return _pair_headline(comparison, *ranked)
 
 
 def sentence(pair: Pair, pair_count: int) -> str:
@@ -109,7 +88,9 @@ def sentence(pair: Pair, pair_count: int) -> str:
 
 
 def against_baseline(comparison: Comparison) -> list[tuple[Pair, str]]:
-    """Each pair of a result and the baseline, with a sentence that describes their difference."""
+    """Each pair of a result and the baseline, with a sentence that describes their difference; none in a ranking."""
+    if not shows_differences(comparison):
+        return []
     tested_pairs = comparison.testable_pairs
     pairs = () if comparison.unfinished else comparison.pairs  # the headline says why there is nothing to describe
     return [(pair, sentence(pair, tested_pairs)) for pair in pairs if pair.b == comparison.baseline]
@@ -181,7 +162,8 @@ def open_verdict(comparison: Comparison) -> str | None:
 
 
 def _single_headline(comparison: Comparison, row: Row) -> str:
-    score = f"{row.result.name}: {format_percent(row.pass_at_k[comparison.k])} at {comparison.measure()}"
+    own = "" if (value := own_score(row.result)) is None else f"{value:.1%} in Inspect, with partial credit, and "
+    score = f"{row.result.name}: {own}{format_percent(row.pass_at_k[comparison.k])} at {comparison.measure()}"
     problems = "" if row.total is None else f" on {pluralise(row.total, 'problem')}"
     return f"{score}{problems}{' so far; the run is unfinished' if comparison.unfinished else ''}."
 
@@ -286,14 +268,15 @@ class Cell:
     Attributes:
         below: a second line, such as the value's interval.
         tone: ``better``, ``worse`` or ``leading`` to highlight the value.
-        number, bar: what a page sorts the cell by, and the length of its bar there, from 0 to 1.
+        number: what a page sorts the cell by.
+        rate: the rate that the cell shows, which a page can draw as a bar.
     """
 
     value: str
     below: str = ""
     tone: str = ""
     number: float | None = None
-    bar: float | None = None
+    rate: Estimate | None = None
 
 
 Table = list[dict[str, Cell]]
@@ -302,20 +285,22 @@ _Value = TypeVar("_Value", bound=str | Cell)
 
 
 def comparison_table(comparison: Comparison) -> Table:
-    """A row for each result, without empty columns. With ``--require``, the difference columns are omitted."""
+    """A row for each result, without empty columns. A gate or a ranking has no columns of differences."""
     has_totals_only = any(row.samples is None for row in comparison.rows)
     p_title = "p (Holm)" if len(comparison.pairs) > 1 else "p"
     has_agent = any(is_agent(row.result) for row in comparison.rows)
     is_ranking = shows_ranks(comparison)
+    has_differences = comparison.gate is None and shows_differences(comparison)
     rows = {row.result.name: row for row in comparison.rows}
     table = []
     for row in map(rows.__getitem__, table_order(comparison)):
-        cells = {"model": Cell(row.result.name), comparison.measure(): pass_at_k_cell(row, comparison.k)}
+        cells = {"model": Cell(row.result.name), OWN_SCORE: own_score_cell(row)}
+        cells[comparison.measure()] = pass_at_k_cell(row, comparison.k)
         if is_ranking:
             cells["rank"] = rank_cell(comparison.ranking.get(row.result.name))
         if has_totals_only:
             cells["first sample passes"] = rate_cell(row.pass_rate)
-        if comparison.gate is None and any(pair.p_holm is not None for pair in comparison.pairs):
+        if has_differences and any(pair.p_holm is not None for pair in comparison.pairs):
             cells["difference"], cells[p_title] = _difference_and_p(comparison, row.result.name)
         cells |= {comparison.measure(k): pass_at_k_cell(row, k) for k in comparison.ks[1:]}
         cells |= {name: rate_cell(estimate) for name, estimate in row.metrics.items()}
@@ -374,6 +359,12 @@ def endings_table(comparison: Comparison) -> Table:
     return table
 
 
+def own_score_cell(row: Row) -> Cell:
+    """The score with partial credit that Inspect has reported."""
+    value = own_score(row.result)
+    return Cell(UNKNOWN if value is None else f"{value:.1%}", number=value)
+
+
 def _official_rate_cell(row: Row) -> Cell:
     official = row.result.swe_bench
     if official is None or official.official_rate is None:
@@ -384,7 +375,7 @@ def _official_rate_cell(row: Row) -> Cell:
 def pass_at_k_cell(row: Row, k: int) -> Cell:
     """pass@k with its interval, or why it is unknown."""
     if row.result.is_partial:
-        return Cell(format_percent(row.pass_at_k[k]), "unfinished")
+        return Cell(format_percent(row.pass_at_k[k]), "unfinished", rate=row.pass_at_k[k])
     if row.pass_at_k[k].value is None and row.samples:
         return Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")
     return rate_cell(row.pass_at_k[k])
@@ -394,15 +385,14 @@ def rank_cell(place: Place | None) -> Cell:
     if place is None:
         return Cell(UNKNOWN)
     if place.may_be_best:
-        return Cell(str(place.rank), "may be best" if place.rank > 1 else "", "leading", place.rank)
+        return Cell(str(place.rank), LEADING, "leading", place.rank)
     return Cell(str(place.rank), number=place.rank)
 
 
 def rate_cell(estimate: Estimate) -> Cell:
     """A rate with its interval."""
-    return Cell(
-        format_percent(estimate), format_interval(estimate) if estimate.low is not None else "", number=estimate.value
-    )
+    interval = format_interval(estimate) if estimate.low is not None else ""
+    return Cell(format_percent(estimate), interval, number=estimate.value, rate=estimate)
 
 
 def energy_cell(energy_wh: float | None) -> Cell:

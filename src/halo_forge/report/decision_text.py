@@ -17,11 +17,12 @@ from halo_forge.comparison.interim import Conclusion
 from halo_forge.comparison.lost_samples import lost_clause
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
-from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines, remark_line
+from halo_forge.report.caveat_text import CaveatLine, Severity, remark_line
 from halo_forge.report.cut_text import cut_clause, how_to_finish, with_whole_commands, within_limit
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.gate_text import rule_phrases
 from halo_forge.report.numbers import format_bounds, format_percent, format_points, format_significant, rounded_up
+from halo_forge.report.ranking_summary import compared_lines
 from halo_forge.report.terminal import plain_table
 from halo_forge.types import JSONObject
 

@@ -6,45 +6,51 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from halo_forge.comparison import Leaderboard, Row, Standing
-from halo_forge.comparison.types import Place
+from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, open_verdict, pass_at_k_cell, rank_cell, rate_cell
-from halo_forge.report.numbers import NO_ESTIMATE, format_percent
-from halo_forge.report.ranking_text import contenders, named_contenders, shows_ranks, table_order
-from halo_forge.report.resource_text import score_title
-
-MARKS = {Standing.BEST: "★", Standing.TIED: "≈"}
+from halo_forge.report.comparison_text import (
+    OWN_SCORE,
+    UNKNOWN,
+    Cell,
+    Table,
+    open_verdict,
+    own_score_cell,
+    pass_at_k_cell,
+    rank_cell,
+    rate_cell,
+)
+from halo_forge.report.numbers import NO_ESTIMATE
+from halo_forge.report.ranking_text import leaders, ranking_headline, shows_ranks, table_order
+from halo_forge.results.other_tools.trials import own_score
 
 
 def headline(board: Leaderboard) -> str:
     """A short summary that names the models that have the best mean, or may have it."""
-    standings = {name: ranks for name in board.benchmarks if (ranks := board.standings(name))}
     size = f"{pluralise(len(board.models), 'model')} on {pluralise(len(board.benchmarks), 'benchmark')}"
-    if not standings:
+    if shows_ranks(board):
+        return ranking_headline(board)
+    if not any(part.ranking for part in board.benchmarks.values()):
         return _untested_headline(board, size)
-    tied = contenders(board)
-    if tied or not board.ranking:  # a sole winner has won however the cut answers would have ended
-        for name in standings:
-            if _has_cut_contender(board, name) and (why_open := open_verdict(board.benchmarks[name])):
-                return f"{size}. No verdict on {name}: {why_open}"
+
+    for name, why_open in open_verdicts(board).items():
+        return f"{size}. No verdict on {name}: {why_open}"
     if not board.ranking:
         return f"{size}. No ranking: fewer than two models have a finished result on every benchmark."
-
-    best, place = next(iter(board.ranking.items()))
-    if unranked := len(board.models) - len(board.ranking):
-        size += f"; {unranked} without a rank, for lack of a benchmark"
-    text = f"{size}. Best at {score_title(board)}: {best} ({format_percent(place.mean)})."
-    if tied:
-        return f"{text} Not distinguishable from {named_contenders(board)}."
-    others = "the others" if len(board.ranking) == len(board.models) else "the others that have a rank"
-    return f"{text} Distinguishable from all {others}."
+    return ranking_headline(board)
 
 
-def _has_cut_contender(board: Leaderboard, benchmark: str) -> bool:
-    """Whether cut answers on a benchmark leave the order of two models open, neither of which is beaten overall."""
-    beaten = {name for name, place in board.ranking.items() if not place.may_be_best}
-    return any(pair.depends_on_cut and not {pair.a, pair.b} & beaten for pair in board.benchmarks[benchmark].pairs)
+def open_verdicts(compared: Comparison | Leaderboard) -> dict[str, str]:
+    """By benchmark, how cut answers leave the order of two models open, neither of which is beaten overall."""
+    if len(leaders(compared)) == 1:  # a sole winner has won however the cut answers would have ended
+        return {}
+    beaten = {name for name, place in compared.ranking.items() if not place.may_be_best}
+    parts = compared.benchmarks if isinstance(compared, Leaderboard) else {"": compared}
+    return {
+        name: why
+        for name, part in parts.items()
+        if any(pair.depends_on_cut and not {pair.a, pair.b} & beaten for pair in part.pairs)
+        and (why := open_verdict(part))
+    }
 
 
 def _untested_headline(board: Leaderboard, size: str) -> str:
@@ -58,18 +64,14 @@ def _untested_headline(board: Leaderboard, size: str) -> str:
 
 
 def legend(board: Leaderboard) -> list[str]:
-    """The line that explains the table's marks ★ (best score) and ≈ (tied with it); empty if there are no marks."""
-    if not any(map(board.standings, board.benchmarks)):
-        return []
-    marks = "★ the best score of a column; ≈ may be the best too, as no model beats it in a paired test at 5%"
+    """The line that names the benchmarks that do not count; empty if all do."""
     unranked = ", ".join(board.unranked_benchmarks)
-    return [f"{marks}; the mean leaves out {unranked}, which only one model has tried" if unranked else marks]
+    return [f"The mean leaves out {unranked}, which too few of the models share."] if unranked and board.ranking else []
 
 
 def score_tables(board: Leaderboard) -> list[Table]:
-    """Tables of models by benchmarks. The first marks the best scores; each further k and metric has its own."""
+    """Tables of models by benchmarks. The first has the means and ranks; each further k and metric has its own."""
     main_table = _table(board, board.measure(), partial(pass_at_k_cell, k=board.k))
-    rankings = {_column_title(board, name): part.ranking for name, part in board.benchmarks.items()}
     has_means, is_ranking = _has_means(board), shows_ranks(board)
     for position, cells in enumerate(main_table):
         model = cells[board.measure()].value
@@ -77,24 +79,19 @@ def score_tables(board: Leaderboard) -> list[Table]:
         start = {board.measure(): Cell(model)}
         if has_means:
             mean = replace(NO_ESTIMATE, value=board.mean(model)) if place is None else place.mean
-            start["mean"] = _marked(rate_cell(mean), place)
+            start["mean"] = rate_cell(mean)
         if is_ranking:
-            start["rank"] = replace(rank_cell(place), below="")  # the marks say which may be best
-        scores = {title: _marked(cells[title], ranking.get(model)) for title, ranking in rankings.items()}
-        main_table[position] = start | scores
+            start["rank"] = rank_cell(place)
+        main_table[position] = start | cells
 
     metrics = dict.fromkeys(name for comparison in board.benchmarks.values() for name in comparison.rows[0].metrics)
+    has_own_scores = any(own_score(result) is not None for result in board.named_results.values())
     return [
         main_table,
+        *([_table(board, OWN_SCORE, own_score_cell)] if has_own_scores else []),
         *(_table(board, f"pass@{k}", partial(pass_at_k_cell, k=k)) for k in board.ks[1:]),
         *(_table(board, name, partial(_metric_cell, name=name)) for name in metrics),
     ]
-
-
-def _marked(cell: Cell, place: Place | None) -> Cell:
-    if place is None or not place.may_be_best:
-        return cell
-    return replace(cell, value=f"{MARKS[Standing.of(place)]} {cell.value}", tone="leading")
 
 
 def _has_means(board: Leaderboard) -> bool:

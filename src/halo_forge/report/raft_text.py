@@ -65,11 +65,20 @@ _AGAINST_SHAM = {
 
 def verdict_sentence(run: RaftRun) -> str:
     """The opening sentences of a run's summary."""
+    return " ".join([main_verdict(run), *further_verdicts(run)])
+
+
+def further_verdicts(run: RaftRun) -> Iterator[str]:
+    """The sentences that follow the `main_verdict`."""
+    yield from _compile_rate_and_sham(run)
+    if run.tested_before:
+        yield "The test problems were used before the last cycles were added, so a gain may be overstated."
+
+
+def main_verdict(run: RaftRun) -> str:
+    """One sentence that says whether the model became better."""
     losses = [f"{test.prompts}, by {_amount(test.gain)}" for test in run.also if test.gain.verdict == WORSE]
     end = f"; it got worse on {' and on '.join(losses)}." if losses else "."
-    end += "".join(f" {sentence}" for sentence in _compile_rate_and_sham(run))
-    if run.tested_before:
-        end += " The test problems were used before the last cycles were added, so a gain may be overstated."
     if not run.tests:
         subject = "No held-out problem of the set" if run.also else "Nothing"
         return f"{subject} was tested, so whether the model became better is not known{end}"

@@ -1,41 +1,71 @@
-"""The order in which tables list models, and the words for those that may be the best."""
+"""Whether a table is a ranking, the order of its models, and the sentence that names the leaders.
+
+A leader is a model that could be the best. Every format takes them from `Compared.ranking`, and from no other test.
+"""
 
 from __future__ import annotations
 
-from itertools import accumulate
-
 from halo_forge.comparison import Comparison, Leaderboard
-from halo_forge.comparison.lost_samples import lost_counts
-from halo_forge.errors import first_few
-from halo_forge.results.other_tools.trials import lost_trials
+from halo_forge.errors import pluralise
+from halo_forge.report.cut_text import within_limit
+from halo_forge.report.numbers import format_percent
 from halo_forge.results.stages import stage_numbers
 
-MAX_NAMED, _MAX_CHARS = 3, 70  # so that a headline fits two lines
+LEADING, BEHIND, UNRANKED = "could be the best", "behind the best", "not ranked"
+_MAX_NAMED, _MAX_CHARS = 2, 30  # so that a headline fits one line of a page
 
 
 def shows_ranks(compared: Comparison | Leaderboard) -> bool:
-    """Whether the table is a ranking. A gate, or a comparison of two, is about the baseline instead."""
+    """Whether the table has ranks. A gate, or a comparison of two, is about the baseline instead."""
     return compared.gate is None and len(compared.models) > 2 and bool(compared.ranking)
 
 
-def table_order(compared: Comparison | Leaderboard) -> list[str]:
-    """The models by rank, and then those without one. The stages of a training keep their order."""
+def is_in_rank_order(compared: Comparison | Leaderboard) -> bool:
+    """Whether the table lists the best model first. The stages of a training keep their order."""
     stages = (number for part in compared.parts for number in stage_numbers([row.result for row in part.rows]))
-    if not shows_ranks(compared) or any(number is not None for number in stages):
+    return shows_ranks(compared) and all(number is None for number in stages)
+
+
+def shows_differences(compared: Comparison | Leaderboard) -> bool:
+    """Whether to show the tests against the baseline. In a ranking, they would be a second answer."""
+    return compared.is_baseline_chosen or not is_in_rank_order(compared)
+
+
+def table_order(compared: Comparison | Leaderboard) -> list[str]:
+    """In a ranking, the leaders, the other ranked models, and those without a rank. Otherwise the given order."""
+    if not is_in_rank_order(compared):
         return list(compared.models)
-    return list(dict.fromkeys([*compared.ranking, *compared.models]))
+    return list(dict.fromkeys([*leaders(compared), *compared.ranking, *compared.models]))
 
 
-def contenders(compared: Comparison | Leaderboard) -> list[str]:
-    """The models besides the first that may be the best."""
-    return [name for name, place in compared.ranking.items() if place.may_be_best][1:]
+def leaders(compared: Comparison | Leaderboard) -> list[str]:
+    """The models that could be the best, by rank."""
+    return [name for name, place in compared.ranking.items() if place.may_be_best]
 
 
-def named_contenders(compared: Comparison | Leaderboard) -> str:
-    names = contenders(compared)
-    results = (row.result for part in compared.parts for row in part.rows)
-    may_be_best = {name for name, place in compared.ranking.items() if place.may_be_best}
-    lacking = [result for result in results if result.name in may_be_best and lost_counts(result)]
-    lost = "lost trials" if all(map(lost_trials, lacking)) else "lost samples, which resuming their runs finishes"
-    fitting = sum(length <= _MAX_CHARS for length in accumulate(map(len, names[:MAX_NAMED])))
-    return first_few(names, max(1, fitting)) + (f", allowing for {lost}" if lacking else "")
+def group_of(compared: Comparison | Leaderboard, name: str) -> str:
+    """The words for a model's standing."""
+    if (place := compared.ranking.get(name)) is None:
+        return UNRANKED
+    return LEADING if place.may_be_best else BEHIND
+
+
+def ranking_headline(compared: Comparison | Leaderboard) -> str:
+    """One sentence with the first model, and the others that could be as good."""
+    ranking, (first, *others) = compared.ranking, leaders(compared)
+    results = [row.result for part in compared.parts for row in part.rows]
+    measure = "" if (compared.k, compared.tries) == (1, 1) else f" at {compared.measure()}"
+    score = format_percent(ranking[first].mean) + measure + within_limit(results)
+    subject = first if len(ranking) == len(compared.models) else f"Of the {len(ranking)} ranked models, {first}"
+
+    if not others:
+        return f"{subject} is the best, with {score}."
+    if all(place.rank == 1 for place in ranking.values()):
+        return f"The data cannot tell which is best: all {len(ranking)} scored {score}."
+
+    rivals = " and ".join(others)
+    if len(others) > 1 and (len(others) > _MAX_NAMED or len(rivals) > _MAX_CHARS):
+        rivals = pluralise(len(others), "other")
+    if ranking[others[0]].rank == ranking[first].rank:
+        return f"{subject} shares the lead with {score}, and {rivals} could be as good."
+    return f"{subject} leads with {score}, but {rivals} could be as good."

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from halo_forge.comparison import Comparison, Leaderboard
-from halo_forge.comparison.resources import RESOURCES, Resource, TradeOff
+from halo_forge.comparison.resources import COSTS, RESOURCES, SHOWN_RESOURCES, TIMES, Resource, TradeOff
+from halo_forge.comparison.resources import trade_offs as trade_offs_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table
-from halo_forge.report.numbers import format_percent, format_significant
+from halo_forge.report.numbers import format_dollars, format_percent, format_significant
 from halo_forge.report.ranking_text import table_order
 from halo_forge.types import JSONObject
 
@@ -33,20 +34,37 @@ def format_amount(resource: Resource, amount: float) -> str:
     value, unit = amount * resource.scale, resource.unit
     if unit == "tokens":  # the title has the unit
         return f"{value:,.0f}"
+    if unit == "USD":
+        return format_dollars(value, digits=2, cents_from=0.095)
+    if unit == "s":
+        return f"{value:,.0f} s" if value >= 10 else f"{value:.1f} s" if value >= 1 else f"{value:.2g} s"
     if unit == "GB" and value < 1:
         value, unit = 1000 * value, "MB"
     return f"{value:.0f} {unit}" if value >= 100 else f"{format_significant(value)} {unit}"
 
 
-def _shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:
+def amount_cell(trade_off: TradeOff, name: str) -> Cell:
+    """A model's amount of a resource."""
+    if (point := trade_off.points.get(name)) is None:
+        return Cell(UNKNOWN)
+    return Cell(format_amount(trade_off.resource, point.amount), number=point.amount)
+
+
+def main_trade_offs(compared: Comparison | Leaderboard) -> list[TradeOff]:
+    """The cost and the time that are known for the most models. For local models, the cost is their size or memory."""
+    kinds = (trade_offs_of(compared.scored_results, resources) for resources in (COSTS, TIMES))
+    return [max(known, key=lambda item: (item.amounts_differ, len(item.points))) for known in kinds if known]
+
+
+def shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:
     """The score-versus-resource data to show: all of it, or nothing if the models use the same resources."""
-    trade_offs = compared.trade_offs
+    trade_offs = trade_offs_of(compared.scored_results, SHOWN_RESOURCES)
     return trade_offs if any(trade_off.amounts_differ for trade_off in trade_offs) else ()
 
 
 def resource_table(compared: Comparison | Leaderboard) -> Table:
-    """A row for each model and a column for each of `_shown_trade_offs`."""
-    trade_offs, title = _shown_trade_offs(compared), score_title(compared)
+    """A row for each model and a column for each of `shown_trade_offs`."""
+    trade_offs, title = shown_trade_offs(compared), score_title(compared)
     scores = {name: point.score for trade_off in trade_offs for name, point in trade_off.points.items()}
     return [
         {"model": Cell(name), title: Cell(format_percent(scores[name])), **cells}
@@ -58,7 +76,7 @@ def resource_table(compared: Comparison | Leaderboard) -> Table:
 def resource_cells(compared: Comparison | Leaderboard) -> dict[str, dict[str, Cell]]:
     """The table cells with each model's resource use, by its name and then by column title."""
     rows: dict[str, dict[str, Cell]] = {name: {} for name in table_order(compared)}
-    for trade_off in _shown_trade_offs(compared):
+    for trade_off in shown_trade_offs(compared):
         for name, cells in rows.items():
             cell = Cell(UNKNOWN)
             if (point := trade_off.points.get(name)) is not None:
@@ -70,7 +88,7 @@ def resource_cells(compared: Comparison | Leaderboard) -> dict[str, dict[str, Ce
 
 def resource_legend(compared: Comparison | Leaderboard) -> list[str]:
     """The line that explains the resource table's mark for Pareto-optimal models; empty if no cell has it."""
-    has_marks = any(map(differs_clearly, compared.trade_offs))
+    has_marks = any(map(differs_clearly, shown_trade_offs(compared)))
     return ["* no other model beats this one in both the score and this column"] if has_marks else []
 
 

@@ -6,15 +6,15 @@ from collections.abc import Iterator
 
 from halo_forge.comparison import Comparison, GateOutcome, Leaderboard
 from halo_forge.errors import pluralise
-from halo_forge.report.caveat_text import compared_lines, remark_line
-from halo_forge.report.comparison_text import Table, against_baseline, comparison_table, endings_table
+from halo_forge.report.caveat_text import remark_line
+from halo_forge.report.comparison_text import OWN_SCORE, Table, against_baseline, comparison_table, endings_table
 from halo_forge.report.escaping import for_latex, for_markdown, printable
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.leaderboard_text import legend, score_tables
+from halo_forge.report.ranking_summary import compared_lines, practical_choice
 from halo_forge.report.resource_text import resource_cells, resource_legend, resource_table
 
 _GATE_MARKS = {GateOutcome.PASSED: "✅", GateOutcome.FAILED: "❌", GateOutcome.UNDECIDED: "❔"}
-_LATEX_MARKS = str.maketrans({"★": r"$\star$", "≈": r"$\approx$"})
 
 
 def to_markdown(compared: Comparison | Leaderboard) -> str:
@@ -49,7 +49,7 @@ def to_latex(compared: Comparison | Leaderboard) -> str:
 def to_plain_text(compared: Comparison | Leaderboard) -> str:
     """What `print` shows: the verdict, a line with each model's score, and the number of notes."""
     (table, *_), _ = _scores_and_legend(compared)
-    name, score, *_ = (title for title in table[0] if title != "rank")
+    name, score, *_ = (title for title in table[0] if title not in ("rank", OWN_SCORE))
     width = max(len(row[name].value) for row in table)
     verdict = [f"{outcome.upper()}: {line}" for outcome, line in gate_lines(compared)] or [compared.headline]
     rows = [f"{row[name].value:{width}}  {row[score].value:>8}  {row[score].below}".rstrip() for row in table]
@@ -70,7 +70,7 @@ def _verdict_lines(compared: Comparison | Leaderboard) -> list[str]:
     if compared.gate is not None:
         return []
     differences = against_baseline(compared) if isinstance(compared, Comparison) else []
-    return [compared.headline, *(line for _, line in differences)]
+    return [compared.headline, *filter(None, [practical_choice(compared)]), *(line for _, line in differences)]
 
 
 def _warnings_and_notes(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> Iterator[str]:
@@ -85,7 +85,7 @@ def _markdown_table(table: Table) -> str:
 
 
 def _latex_table(table: Table) -> list[str]:
-    titles, *rows = (" & ".join(map(for_latex, line)).translate(_LATEX_MARKS) + r" \\" for line in _lines(table))
+    titles, *rows = (" & ".join(map(for_latex, line)) + r" \\" for line in _lines(table))
     begin = rf"\begin{{tabular}}{{l{'r' * (len(table[0]) - 1)}}}"
     return [begin, r"\toprule", titles, r"\midrule", *rows, r"\bottomrule", r"\end{tabular}"]
 

@@ -302,7 +302,9 @@ def results_in_subfolders(results: Sequence[Result]) -> list[str]:
 def with_unique_names(results: Sequence[Result]) -> list[Result]:
     """Name the results after their models if these differ, otherwise after their files, otherwise after their paths."""
     results = _with_paths(results)
-    candidates = ([result.model for result in results], [stem(result.path) for result in results], _places(results))
+    models = [result.model for result in results]
+    with_folders = [harbor.name_from_folder(result) or result.model for result in results]
+    candidates = (with_folders, models, [stem(result.path) for result in results], _places(results))
     escaped = [quote_path(result.path) for result in results]  # for terminals and LaTeX comments
     names = next((choice for choice in candidates if _are_unique(choice)), escaped)
     return [result.model_copy(update={"name": str(name)}) for result, name in zip(results, names, strict=True)]

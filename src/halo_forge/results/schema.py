@@ -293,6 +293,10 @@ class Timing(_ResultModel):
     """from the start of the first judging to the last verdict, including the waits for the model"""
     load_time: Amount | None = _omitted_if_none()
     """starting the engine and loading the model, which is in no other figure; only if halo-forge loaded one"""
+    median_answer_time: Amount | None = _omitted_if_none()
+    """the median time that a server took for a single answer, without halo-forge's queue and failed attempts"""
+    concurrency: Count | None = _omitted_if_none()
+    """the median limit on the concurrent requests for those answers"""
 
 
 class Cost(_ResultModel):

@@ -41,7 +41,7 @@ from halo_forge.store.record import RunRecord
 from halo_forge.types import UNCATEGORIZED, Anomaly, FinishReason, JSONObject, Outcome, Prices, Problem, Verdict
 from halo_forge.types.episode import LIMIT_ENDINGS, Ending, Episode
 from halo_forge.types.figures import ONLY_STATED_COSTS
-from halo_forge.types.usage import NO_TOKENS, Usage
+from halo_forge.types.usage import NO_TOKENS, Latency, Usage
 from halo_forge.types.verdict import ErrorCause
 
 
@@ -216,6 +216,7 @@ class Summary:
         self._totals = Totals()
         self._failures = FailureReasons()
         self._episodes = _EpisodeTally()
+        self._latencies: list[Latency] = []
         self._spans = phase_spans(())
         self._judging = JudgingTime()
         for times in earlier_times:
@@ -235,6 +236,8 @@ class Summary:
             return
         self._timed_phases.add((judged.times.generated_at is not None, judged.times.judged_at is not None))
         self.has_all_times &= len(self._timed_phases) == 1
+        if judged.sample.latency is not None:
+            self._latencies.append(judged.sample.latency)
         self._failures.add(problem, judged.sample, judged.verdict)
         if (episode := judged.sample.episode) is not None:
             self._episodes.add(episode, passed=judged.verdict.passed)
@@ -278,6 +281,8 @@ class Summary:
         tokens = totals.tokens(spans.generation_s, thinking_cut, self._episodes.context)
         lost = {tally.problem.id: tally.lost for tally in tallies if tally.lost}
         notes = hardware_notes(run)
+        # The few answers that finish a run of an earlier release are not typical of it.
+        latencies = self._latencies if 2 * len(self._latencies) > sum(n for n, _ in counts) else []
         return Result(
             total=len(scored),
             passed=sum(tally.first_passed for tally in scored),
@@ -289,6 +294,8 @@ class Summary:
                 verification_time=judging.seconds,
                 verification_span=spans.judging_s,
                 load_time=load_s,
+                median_answer_time=statistics.median(one.seconds for one in latencies) if latencies else None,
+                concurrency=statistics.median_high(one.concurrency for one in latencies) if latencies else None,
             ),
             metrics={name: estimate.value for name, estimate in extra_metrics.items()},
             compile_rate=compile_rate.value,

@@ -96,6 +96,7 @@ def _as_reply(cut: Sample) -> Reply:
         seed=cut.seed,
         reasoning=cut.reasoning,
         model=cut.model,
+        latency=cut.latency,
         anomalies=tuple(one for one in cut.anomalies or () if one is Anomaly.CONTEXT_FULL) or None,
         **cut.usage.fields(),
     )
@@ -115,6 +116,7 @@ def _as_sample(reply: Reply, problem: Problem, settings: SamplingSettings) -> Sa
         seed=reply.seed,
         reasoning=reply.reasoning,
         model=reply.model,
+        latency=reply.latency,
         anomalies=reply.anomalies,
         error=reply.error,
         refusal=reply.refusal,

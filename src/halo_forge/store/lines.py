@@ -17,6 +17,7 @@ import msgspec
 from halo_forge.errors import SampleFileError, os_errors
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
 from halo_forge.types.episode import Episode
+from halo_forge.types.usage import Latency
 from halo_forge.types.verdict import ErrorCause
 from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
 
@@ -128,6 +129,7 @@ class GeneratedLine(msgspec.Struct, frozen=True, kw_only=True):
     cache_write_tokens: int | None = None
     stated_cost: float | None = None
     listed_cost: float | None = None
+    latency: Latency | None = None
     refusal: str | None = None
     episode: Episode | None = None
     times: Times
@@ -164,7 +166,7 @@ _FIELD_NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kin
 _OPTIONAL_FIELDS = frozenset(
     {"think_tokens", "token_ids", "reasoning", "model", "anomalies", "error", "case", "stdout", "program", "same_as"}
     | {"feedback", "errors", "cause", "cached_tokens", "cache_write_tokens", "stated_cost", "refusal", "episode"}
-    | {"listed_cost"}
+    | {"listed_cost", "latency"}
 )
 
 
@@ -245,6 +247,8 @@ def _field_values(part: Sample | Verdict | Times) -> JSONObject:
 def _encode_sample_line(model: type[GeneratedLine], values: JSONObject, times: Times) -> bytes:
     written = {name: values[name] for name in model.__struct_fields__ if name != "times"}
     written["times"] = _field_values(times)
+    if values["latency"] is not None:
+        written["latency"] = asdict(values["latency"])
     if values["episode"] is not None:
         written["episode"] = asdict(values["episode"], dict_factory=_without_defaults)
     return encode_line(

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, MutableSet
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
 from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.types.episode import Episode
 from halo_forge.types.thinking import THINK, thinks
-from halo_forge.types.usage import HasUsage
+from halo_forge.types.usage import HasUsage, Latency
 
 
 class SampleForm(StrEnum):
@@ -84,6 +84,7 @@ class Sample(HasUsage):
         refusal: the error message with which the server kept refusing this answer, or the next step of this episode.
         stated_cost: the US dollars that the service says it has charged.
         listed_cost: the US dollars at the provider's listed prices for this request's length and time.
+        latency: only for a single answer from a server.
     """
 
     problem_id: str
@@ -107,6 +108,7 @@ class Sample(HasUsage):
     refusal: str | None = None
     stated_cost: float | None = None
     listed_cost: float | None = None
+    latency: Latency | None = field(default=None, compare=False)
 
     @property
     def key(self) -> SampleKey:

@@ -76,6 +76,14 @@ NO_TOKENS = Usage(0, 0, 0)
 
 
 @dataclass(frozen=True, slots=True)
+class Latency:
+    """How long a server took for an answer, and how many of our requests were allowed to run at that time."""
+
+    seconds: float
+    concurrency: int
+
+
+@dataclass(frozen=True, slots=True)
 class Charge:
     """An entry of a run's ledger. It replaces an earlier one with the same `request`."""
 

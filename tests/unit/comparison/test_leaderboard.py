@@ -44,13 +44,14 @@ def test_the_best_and_those_that_keep_up_are_marked() -> None:
     assert board.standings("x") == {"a": "best", "b": "not_distinguishable_from_best", "c": "behind"}
     assert board.standings("y") == {"a": "behind", "b": "best"}
     assert [board.mean(model) for model in "abc"] == [0.625, 0.8, None]
-    assert board.headline.endswith("b (80.0%). Distinguishable from all the others that have a rank.")
+    assert board.headline == "Of the 2 ranked models, b is the best, with 80.0%."
 
 
 def test_every_format_has_the_table() -> None:
     board = board_of(GRID)
-    assert "| b | ★ 80.0% (67.4% to 88.6%) | 1 | ≈ 70.0% (54.1% to 82.2%) | ★ 90.0% (76.4% to 96.2%) |" in to_markdown(
-        board
+    assert (
+        "| b | 80.0% (67.4% to 88.6%) | 1 (could be the best) | 70.0% (54.1% to 82.2%) | 90.0% (76.4% to 96.2%) |"
+        in to_markdown(board)
     )
     assert r"b & $\star$ 80.0\% (67.4\% to 88.6\%) & 1 & $\approx$ 70.0\%" in to_latex(board)
     assert [row["y pass@1"] for row in csv.DictReader(io.StringIO(to_csv(board)))] == ["0.5", "0.9", ""]
@@ -166,7 +167,7 @@ def test_the_models_that_no_other_beats_in_both() -> None:
     models = {"q8": (30, 8, 10.0), "q4": (30, 4, 20.0), "q3": (10, 5, 50.0), "q2": (0, 2, 40.0)}
     compared = compare([sized(name, "x", *numbers) for name, numbers in models.items()])
     found = compared.trade_offs
-    assert r"| 2 GiB | \* 20 tokens/s | \* 0.2 Wh | \* 0.1 USD |" in compared._repr_markdown_()
+    assert r"| 2 GiB | \* 20 tokens/s | \* 0.2 Wh | \* \$75.00 | \* \$100.00 |" in compared._repr_markdown_()
     unbeaten = {one.resource.key: [name for name, point in one.points.items() if point.unbeaten] for one in found}
     assert unbeaten["size_bytes"] == ["q4", "q2"]
     assert unbeaten["tokens_per_second"] == ["q4", "q3"]

@@ -53,7 +53,7 @@ def test_the_table_is_split_where_the_window_is_narrow(
         assert word in text
 
 
-def test_four_stages_fit_one_screen_and_the_headline_says_why_there_is_no_verdict() -> None:
+def test_four_stages_fit_one_screen_and_a_warning_says_why_there_is_no_verdict() -> None:
     results = [
         changed(
             result(name, [(20, passed)] * 5),
@@ -67,7 +67,7 @@ def test_four_stages_fit_one_screen_and_the_headline_says_why_there_is_no_verdic
     assert len(lines) <= 22
     assert sum(line.startswith("model ") for line in lines) == 1
     assert text.count("too few") == 1
-    assert "because 5 problems are too few" in " ".join(lines[:2])
+    assert "WARNING: 5 problems are too few" in " ".join(lines)
     assert "*" not in text
 
 
@@ -116,12 +116,9 @@ def test_p_in_words(p: float, words: str) -> None:
 
 def test_of_equals_none_is_the_best() -> None:
     alike = [result(name, [(2, 1), (2, 1)]) for name in ("a", "b", "c")]
-    assert (
-        headline(build_comparison(alike, "a", [1]))
-        == "The data cannot tell which is best: they all scored the same at pass@1."
-    )
+    assert headline(build_comparison(alike, "a", [1])) == "The data cannot tell which is best: all 3 scored 50.0%."
     better = [*alike[:2], result("c", [(2, 2), (2, 1)])]
-    assert headline(build_comparison(better, "a", [1])).startswith("Best at pass@1: c (75.0%).")
+    assert headline(build_comparison(better, "a", [1])).startswith("c leads with 75.0%")
 
 
 def test_points() -> None:

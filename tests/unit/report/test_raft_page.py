@@ -58,7 +58,7 @@ def test_it_says_what_the_summary_says() -> None:
         assert word in text
     for reason, count in data["cycles"][0]["selection"]["dropped"].items():
         assert re.search(rf"{re.escape(reason)}\s+{count}\b", text)
-    assert len(re.findall(r'role="img"', page)) == 3
+    assert len(re.findall(r'class="chart"', page)) == 3
     assert "composed/" not in re.sub(r"(?s)<section[^>]*samples-kept.*?</section>", "", page)  # no list of ids
 
 

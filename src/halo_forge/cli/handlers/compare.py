@@ -35,7 +35,7 @@ def compare_results(options: CompareOptions) -> int:
         force=options.force,
         rule=rule,
         tries=options.tries,
-        all_pairs=rule is not None or options.output is not None or options.format_ in ("json", "csv"),
+        all_pairs=rule is not None or options.output is not None or options.format_ == "json",
         sources=options.results,
     )
     reports = render_reports(comparison, page, folder)

@@ -49,9 +49,9 @@ def report_results(options: ReportOptions) -> None:
 
     @cache  # computed lazily, because it raises an error for results that are not comparable
     def comparison() -> Comparison | Leaderboard:
-        is_data = options.format_ in ("json", "csv")
+        is_json = options.format_ == "json"
         return tabulate(
-            results, baseline=options.baseline, ks=ks, force=options.force, all_pairs=is_data, sources=options.results
+            results, baseline=options.baseline, ks=ks, force=options.force, all_pairs=is_json, sources=options.results
         )
 
     reports = {} if page is None and folder is None else render_reports(comparison(), page, folder)
@@ -143,6 +143,12 @@ def render_reports(
     if page is None and folder is None:
         return {}
 
+    with suppress(MemoryError):  # leaving this block frees the samples, so that the message can be printed
+        return _rendered(comparison, page, folder)
+    raise UserError("not enough memory for a report of these samples; allow more, or browse them with halo-forge view")
+
+
+def _rendered(comparison: Comparison | Leaderboard, page: Output | None, folder: Path | None) -> dict[Output, bytes]:
     evidences = evidences_of(comparison)
     reports = {} if page is None else {page: to_html(comparison, evidences)}
     if folder is not None:

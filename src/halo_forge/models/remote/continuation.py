@@ -221,6 +221,7 @@ def _joined(written: Reply, thought: str, said: str, rest: Reply) -> Reply:
         think_tokens = total([think_tokens, rest.think_tokens])
     said += more_said
     has_only_thought = bool(thought) and not said.strip()
+    first, last = written.latency, rest.latency
     return replace(
         rest,
         text=_OPEN_THINKING + thought if has_only_thought else said,
@@ -231,6 +232,7 @@ def _joined(written: Reply, thought: str, said: str, rest: Reply) -> Reply:
         cached_tokens=written.cached_tokens,
         stated_cost=total([written.stated_cost, rest.stated_cost]),
         listed_cost=total([written.listed_cost, rest.listed_cost]),
+        latency=replace(last, seconds=first.seconds + last.seconds) if first and last else None,
         token_ids=(*written.token_ids, *rest.token_ids) if written.token_ids and rest.token_ids else None,
     )
 

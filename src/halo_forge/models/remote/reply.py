@@ -76,6 +76,8 @@ class Choice:
     may_continue: bool = False  # whether a quota caused that, which bounds one request and not the whole answer
     had_no_limit: bool = False  # whether the server's default may have caused that, as the request stated no limit
     error_if_cut: str | None = None  # if our guess of a quota caused that, the error for an answer that stays cut
+    seconds: float | None = None  # from sending its request to the end of the reply
+    concurrency: int = 1  # how many requests were allowed to run
 
 
 class StartReader:

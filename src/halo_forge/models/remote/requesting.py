@@ -47,7 +47,7 @@ from halo_forge.models.remote.throttle import Throttle
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.models.spending import Spending
 from halo_forge.types import FinishReason, PromptStyle, thinking
-from halo_forge.types.usage import NO_TOKENS, Usage
+from halo_forge.types.usage import NO_TOKENS, Latency, Usage
 
 _log = logging.getLogger(__name__)
 
@@ -244,7 +244,7 @@ class Requester:
                 if is_alone:
                     self._throttle.note_answer_alone()
                 self._keep_echo(attempts.echo)
-                return attempts.fmt, choices
+                return attempts.fmt, [replace(choice, concurrency=attempts.concurrency) for choice in choices]
         raise NoAnswer(f"no attempt gave a whole answer: {budget.last_failure}")
 
     async def _attempt(self, attempts: _Attempts) -> list[Choice] | None:
@@ -515,6 +515,7 @@ class Requester:
             broken_call=choice.broken_call,
             broken_call_text=choice.broken_call_text,
             echo=choice.echo,
+            latency=None if choice.seconds is None else Latency(choice.seconds, choice.concurrency),
             **choice.usage.fields(),
         )
 

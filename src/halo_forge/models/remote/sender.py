@@ -67,10 +67,11 @@ class Sender:
         async def post(body: JSONObject) -> list[Choice]:
             booking = self._booking(request, max_tokens)
             choices = await self._post(request, body, self._reader(request, max_tokens), booking)
+            seconds = round(booking.seconds, 4)
             is_test = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
             if (tokens := choices[0].usage.completion) and not is_test:
                 self.spending.note_answer(booking, tokens)
-            return [replace(choice, usage=self._priced(choice.usage)) for choice in choices]
+            return [replace(choice, usage=self._priced(choice.usage), seconds=seconds) for choice in choices]
 
         body = request_body(request, self.settings, self.fmt, max_tokens)
         is_marked = self.cache_marks.are_sent and self.fmt.api is Api.CHAT

@@ -2,12 +2,11 @@
 
 - `build`: the page's content, from a `Comparison` (of one or several results) and their stored samples
 - `leaderboard`: the content for several models on several benchmarks
-- `ranked_table`: the bars in the table of results
 - `raft`: the same for a RAFT run; such a page has no list of samples
 - `runs`: the list of runs, for `halo-forge view`, which serves the same pages without the texts of the samples
 - `episodes`: an agent's sections, and its episodes as data
 - `markdown`, `task_starts`: parsed Markdown, and the one-line preview of each prompt
-- `charts`: the charts, as SVG within the page
+- `charts`, `scatter`: the charts, as SVG within the page
 - `packing`: the samples as data within the page, cut if necessary
 - `parts`: sections, SVG elements and texts that are safe to insert
 

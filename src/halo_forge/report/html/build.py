@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from operator import itemgetter
 from typing import Any
 
@@ -17,10 +17,11 @@ from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
-from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, named_caveat_lines
+from halo_forge.report.caveat_text import CaveatLine, Severity, remark_line
 from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
 from halo_forge.report.comparison_text import (
     DISTINGUISHABLE,
+    OWN_SCORE,
     UNKNOWN,
     Cell,
     against_baseline,
@@ -33,13 +34,22 @@ from halo_forge.report.comparison_text import (
 from halo_forge.report.cut_text import measure_within_limit
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
-from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
+from halo_forge.report.html.effort import effort_section, hardware_section, resource_section, trade_off_sections
 from halo_forge.report.html.episodes import endings_section, failure_section, review_section
 from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, transposed
-from halo_forge.report.html.ranked_table import with_bars
 from halo_forge.report.numbers import NO_ESTIMATE, format_interval, format_percent, format_period, format_points
+from halo_forge.report.ranking_summary import (
+    HOW_TESTED,
+    ScoreLine,
+    compared_lines,
+    practical_choice,
+    score_lines,
+)
+from halo_forge.report.ranking_text import shows_ranks
+from halo_forge.report.resource_text import score_title
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.results.other_tools.trials import own_score
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
 from halo_forge.results.tries import first_try, solved_in_any_try
@@ -68,6 +78,10 @@ class Content:
 
     Attributes:
         evidence: the interval and the test behind the headline.
+        choice: the sentence that names the cheapest and the fastest of the leaders.
+        scores, score_titles: the lines with bars, and the titles of their names and their scores.
+        summary: the full table, which is folded below the bars.
+        method: how the ranking was tested. A page that has it folds its notes.
         verdicts: (direction, sentence) pairs for the findings that neither the headline nor the summary states.
         runs: the table of a page that lists runs.
         gate: the outcome of ``--require`` for each model, with its sentence.
@@ -86,6 +100,10 @@ class Content:
     sections: Sequence[Section] = ()
     settings: Sequence[tuple[str, Sequence[str], bool]] = ()
     evidence: str = ""
+    choice: str = ""
+    scores: Sequence[ScoreLine] = ()
+    score_titles: tuple[str, str] = ("measure", "rate")
+    method: str = ""
     runs: Table = ()
     tiles: Sequence[tuple[str, Cell]] = ()
     summary: Table = ()
@@ -127,11 +145,17 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         effort_section(rows, evidences),
         hardware_section(rows),
     )
-    return Content(
+    figures = [] if has_several_results else list(_figures(rows[0]))
+    content = Content(
         title=title,
-        headline=_headline(comparison) if has_verdict else subject,
+        headline=_headline(comparison) if has_verdict else _single_headline(comparison) or subject,
         subline=" · ".join(_subline(rows)),
-        tiles=() if has_several_results else list(_tiles(rows[0])),
+        scores=[
+            ScoreLine(name, cell, name != "compile rate")
+            for name, cell in figures
+            if cell.rate and cell.number is not None
+        ],
+        tiles=[(name, cell) for name, cell in figures if cell.rate is None],
         summary=_summary(comparison) if has_several_results else (),
         evidence=_evidence(*against_baseline(comparison)[0]) if has_evidence else "",
         gate=gate_lines(comparison),
@@ -145,6 +169,40 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         after_samples=[section for section in after_samples if section is not None],
         settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
     )
+    return with_scores(content, comparison) if has_several_results else content
+
+
+def with_scores(content: Content, compared: Comparison | Leaderboard) -> Content:
+    """Add the first screen of a page of several results: a bar for each model, and the charts of cost and time."""
+    lines = score_lines(compared)
+    known = {title for line in lines for title, cell in line.details.items() if cell.value != UNKNOWN}
+    lines = [
+        replace(line, details={title: cell for title, cell in line.details.items() if title in known}) for line in lines
+    ]
+    content = replace(
+        content,
+        choice=practical_choice(compared),
+        scores=lines if any(line.score.rate for line in lines) else (),
+        score_titles=("model", score_title(compared)),
+        sections=[*trade_off_sections(compared), *content.sections],
+    )
+    if not shows_ranks(compared):
+        return content
+    # Some remarks are warnings, which must not be folded away with the notes.
+    return replace(
+        content, method=HOW_TESTED, caveats=[*content.caveats, *map(remark_line, content.remarks)], remarks=()
+    )
+
+
+def _single_headline(comparison: Comparison) -> str | None:
+    """The score as a sentence, if the page has one finished result."""
+    row, *others = comparison.rows
+    if others or comparison.unfinished or row.pass_at_k[comparison.k].value is None:
+        return None
+    if own_score(row.result) is not None or (problems := row.result.run_record.problems.name) is None:
+        return comparison.headline
+    score = format_percent(row.pass_at_k[comparison.k])
+    return f"{row.result.name} scores {score} at {measure_within_limit(comparison)} on {problems}."
 
 
 def badge_and_sentence(pair: Pair, sentence: str) -> tuple[str | None, str]:
@@ -172,6 +230,10 @@ def _evidence(pair: Pair, sentence: str) -> str:
 
 
 def _subline(rows: Sequence[Row]) -> Iterator[str]:
+    if len(rows) > 2:
+        yield pluralise(len(rows), "model")
+    if len(rows) > 1 and (name := rows[0].result.run_record.problems.name):
+        yield name
     if len({row.total for row in rows}) == 1 and rows[0].total is not None:
         periods = {format_period(row.result.run_record.problems.dates) for row in rows}
         yield pluralise(rows[0].total, "problem") + (periods.pop() if len(periods) == 1 else "")
@@ -186,7 +248,10 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
         yield f"verifier {verifier}"
 
 
-def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
+def _figures(row: Row) -> Iterator[tuple[str, Cell]]:
+    """The main figures of one result. The rates become bars, and the others tiles."""
+    if (own := own_score(row.result)) is not None:
+        yield OWN_SCORE, rate_cell(replace(NO_ESTIMATE, value=own))
     known = {k: estimate for k, estimate in row.pass_at_k.items() if estimate.value is not None}
     only_first = list(row.pass_at_k.items())[:1]  # if no pass@k is known, one tile says why
     for k, estimate in known.items() or only_first:
@@ -212,7 +277,7 @@ def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
 def _summary(comparison: Comparison) -> Table:
     rows = comparison_table(comparison)
     if len(rows) > 2:
-        return with_bars(rows, comparison)
+        return rows
     return [{title: cell for title, cell in row.items() if title not in ("difference", "p")} for row in rows]
 
 
@@ -233,10 +298,8 @@ def page_caveats(compared: Comparison | Leaderboard, results: Mapping[str, Resul
         yield from (CaveatLine(Severity.FAULT, reason) for reason in compared.forced)
 
     running = set(map(_running_caveat, results.values()))  # `progress_of_running` shows these
-    caveats = [(name, caveat) for name, caveat in compared.named_caveats if caveat not in running]
-    if isinstance(compared, Comparison):  # its page has an `endings_section`
-        caveats = [(name, caveat) for name, caveat in caveats if not ending_of(caveat)]
-    yield from named_caveat_lines(caveats, compared.named_results)
+    # The page of one benchmark has an `endings_section`.
+    yield from compared_lines(compared, has_endings=isinstance(compared, Comparison), without=running)
 
     # Without a sandbox, the programs could have changed their tests, or anything else.
     if unsafe := ", ".join(name for name, result in results.items() if result.run_record.sandbox.tier == "unsafe"):

@@ -9,17 +9,14 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
 
 from markupsafe import Markup
 
-from halo_forge.comparison.resources import TradeOff
 from halo_forge.report.chart_data import Curve
 from halo_forge.report.html.parts import element, points
 from halo_forge.report.numbers import format_interval, format_percent
-from halo_forge.report.resource_text import format_amount
 from halo_forge.report.terminal import OUTCOME_MEANINGS
 from halo_forge.types import Estimate, Outcome
 
@@ -29,8 +26,6 @@ _LEFT, _RIGHT, _TOP, _BOTTOM = 46, 14, 24, 40  # margins around the axes
 _COLOUR_COUNT = 8
 _MAX_SOLID_BANDS = 4  # with more results, the bands hide each other
 _LONGEST_LABEL = 44
-_MAX_LABELS = 30  # more names do not fit a chart, so only the Pareto front gets them
-_LABEL_CHAR_WIDTH, _LABEL_HEIGHT = 6.4, 12  # of a point's name
 _MAX_STAGE_LABELS, _AXIS_CHARACTERS = 7, 64
 _BAR_ROW_HEIGHT, _BAR_HEIGHT = 46, 20  # the row includes the bar's label
 _TICKS_OF_K = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000)
@@ -183,53 +178,6 @@ def _shortened(name: str, max_chars: int) -> str:
     if len(name) <= max_chars:
         return name
     return f"…{name[1 - max_chars :]}" if "/" in name else f"{name[: max_chars - 1]}…"  # paths differ at their ends
-
-
-def trade_off_chart(trade_off: TradeOff, score: str) -> Markup:
-    """A chart of the score against a resource. Models on the Pareto front are filled dots, joined by a step line."""
-    resource, models = trade_off.resource, list(trade_off.points.values())
-    right = _round_up(max(model.amount for model in models) * resource.scale)
-    frame = _Frame(0.0, right, _axis_maximum(model.score for model in models))
-    position = {m.name: (frame.x(m.amount * resource.scale), frame.y(m.score.value or 0.0)) for m in models}
-    front = sorted((position[model.name] for model in models if model.unbeaten), reverse=resource.more_is_better)
-    steps = [front[0]]
-    for (_, previous_y), (x, y) in pairwise(front):
-        steps += [(x, previous_y), (x, y)]
-    title = f"{score} by {resource.title}"
-    x_label = f"{resource.unit} ({'more' if resource.more_is_better else 'less'} is better)"
-    body = _axes(frame, [(value, f"{value:g}") for value in _tick_values(right)], x_label, title)
-    body.append(element("polyline", points=points(steps), class_="front"))
-    for model in models:
-        (x, y), rate = position[model.name], model.score
-        if rate.low is not None and rate.high is not None:
-            low_y, high_y = frame.y(rate.low), frame.y(rate.high)
-            body.append(element("line", x1=x, x2=x, y1=low_y, y2=high_y, class_="whisker thin r1"))
-        label_text = element("title", f"{model.name}: {format_percent(rate)}, {format_amount(resource, model.amount)}")
-        beaten = "" if model.unbeaten else " beaten"
-        body.append(element("circle", label_text, cx=x, cy=y, r=4, class_=f"dot r0{beaten}"))
-    labelled = {model.name: position[model.name] for model in models if model.unbeaten or len(models) <= _MAX_LABELS}
-    return _svg(title, [*body, *_point_labels(labelled)])
-
-
-def _point_labels(positions: Mapping[str, tuple[float, float]]) -> Iterator[Markup]:
-    """Each point's name at the nearest place that covers the fewest points and other names, and a line to it."""
-    taken = [(x - 4, x + 4, y) for x, y in positions.values()]  # left, right and middle
-
-    def overlaps(left: float, right: float, y: float) -> int:
-        return sum(left < end and start < right and abs(y - middle) < _LABEL_HEIGHT for start, end, middle in taken)
-
-    for name, (x, y) in positions.items():
-        label = name if len(name) <= 28 else f"{name[:13]}…{name[-14:]}"  # quantisations differ at their ends
-        width = _LABEL_CHAR_WIDTH * len(label)
-        lefts = [left for left in (x + 9, x - 9 - width) if _LEFT <= left <= _WIDTH - width]
-        heights = sorted(range(_TOP, _HEIGHT - _BOTTOM, 4), key=lambda height: abs(height - y))
-        places = ((left, left + width, height) for height in heights for left in lefts)
-        left, right, height = min(places, key=lambda place: overlaps(*place))
-        taken.append((left, right, height))
-
-        edge, anchor = (left, "start") if left > x else (right, "end")
-        yield element("line", x1=x + math.copysign(4, edge - x), y1=y, x2=edge, y2=height, class_="leader")
-        yield _text(edge, height + 4, label, "point", anchor)
 
 
 def line_chart(title: str, lines: Lines, x_label: str, limit: float = math.inf) -> Markup:

@@ -12,14 +12,18 @@ from typing import Any
 from markupsafe import Markup
 
 from halo_forge.comparison import Comparison, Leaderboard, Row
+from halo_forge.errors import first_few
 from halo_forge.report.html import charts
 from halo_forge.report.html.parts import Section, transposed
+from halo_forge.report.html.scatter import scatter_chart
 from halo_forge.report.numbers import format_seconds, format_significant
-from halo_forge.report.resource_text import resource_table, score_title
+from halo_forge.report.ranking_text import leaders
+from halo_forge.report.resource_text import main_trade_offs, resource_table, score_title
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.schema import Hardware, Result
 from halo_forge.results.tries import AfterTries, first_try
 
+_MIN_MODELS = 3  # for a chart of the score against a cost
 _BINS = 24
 _AXIS_QUANTILE = 0.99  # share of the values that the axis covers; the last bin has the rest
 _TIME_AXIS_COLUMNS = ("session", "at", "seconds")
@@ -38,10 +42,21 @@ _SERIES_TITLES = {
 def resource_section(compared: Comparison | Leaderboard) -> Section | None:
     """The score against size, memory, speed, energy and cost; ``None`` if the models differ in none of them."""
     table = resource_table(compared)
-    plottable = [item for item in compared.trade_offs if item.amounts_differ and len(item.points) >= charts.MIN_POINTS]
-    svg_charts = [charts.trade_off_chart(item, score_title(compared)) for item in plottable]
-    note = f"{'A filled dot, and * in the table' if svg_charts else '*'}: no other model beats this one in both."
-    return Section("resources", "Score against cost", svg_charts, note, table, open_table=True) if table else None
+    note = "*: no other model beats this one in both."
+    return Section("resources", "Score against cost", note=note, table=table, open_table=True) if table else None
+
+
+def trade_off_sections(compared: Comparison | Leaderboard) -> Iterator[Section]:
+    """The charts below the ranking: the score against the cost, and against the time."""
+    for trade_off in main_trade_offs(compared):
+        resource = trade_off.resource
+        points = [point for point in trade_off.points.values() if point.amount > 0]
+        if len(points) < _MIN_MODELS or not trade_off.amounts_differ:
+            continue
+        free = [name for name, point in trade_off.points.items() if point.amount == 0]
+        note = f"At 0, and so not on this logarithmic axis: {first_few(free, 3)}." if free else ""
+        title = f"{score_title(compared)} against the {resource.title}"
+        yield Section(f"by-{resource.key}", title, [scatter_chart(title, resource, points, leaders(compared))], note)
 
 
 def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> Section | None:
@@ -81,7 +96,7 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
             yield "tokens a sample", f"{tokens.completion / samples:,.0f}"
         for name, number in (
             ("of them thinking", tokens.thinking),
-            ("tokens/s", tokens.per_second),
+            ("tokens/s of the whole run", tokens.per_second),
             ("samples with estimated tokens and cost", tokens.estimated or None),
             ("cut at the token limit", None if isinstance(result, AfterTries) else tokens.truncated),
             ("ended in a loop", None if isinstance(result, AfterTries) else tokens.loops or None),
@@ -89,7 +104,7 @@ def _effort(row: Row) -> Iterator[tuple[str, str]]:
             if number is not None:
                 yield name, f"{number:,.0f}"
     phases = {"loading": timing.load_time, "generating": timing.generation_time, "judging": timing.verification_time}
-    for name, seconds in phases.items():
+    for name, seconds in (phases | {"an answer, median": timing.median_answer_time}).items():
         if seconds is not None:
             yield name, format_seconds(seconds)
     if result.cost is not None and (dollars := result.cost.total) is not None:

@@ -7,6 +7,7 @@ that `build` makes for a single benchmark, with each model's benchmarks combined
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from halo_forge.comparison import Leaderboard
 from halo_forge.report.chart_data import results_by_model
@@ -20,12 +21,16 @@ from halo_forge.report.html.build import (
     page_caveats,
     progress_of_running,
     setting_rows,
+    with_scores,
 )
 from halo_forge.report.html.effort import resource_section
 from halo_forge.report.html.episodes import failure_section
 from halo_forge.report.html.parts import Section
-from halo_forge.report.html.ranked_table import with_bars
 from halo_forge.report.leaderboard_text import legend, score_tables
+from halo_forge.report.ranking_summary import (
+    scope,
+)
+from halo_forge.report.ranking_text import shows_differences
 from halo_forge.results.companion_files import ResultEvidence
 
 
@@ -46,10 +51,11 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
     results = {f"{model} on {name}": result for model in board.models for name, result in board.results(model).items()}
     combined = results_by_model(board)
     analyses = (outcome_section(combined, evidences), failure_section(combined, evidences), resource_section(board))
-    return Content(
+    content = Content(
         title=", ".join(board.benchmarks),
         headline=board.headline,
-        summary=with_bars(main_table, board),
+        subline=scope(board),
+        summary=main_table,
         summary_legend=legend(board),
         verdicts=list(_significant_differences(board)),
         gate=gate_lines(board),
@@ -62,11 +68,12 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
         after_samples=[section for section in analyses if section is not None],
         settings=list(setting_rows(settings)),
     )
+    return with_scores(content, board)
 
 
 def _significant_differences(board: Leaderboard) -> Iterator[tuple[str | None, str]]:
     """A badge and a sentence for each model that is better or worse than the baseline on a benchmark."""
-    for benchmark, comparison in board.benchmarks.items():
-        for pair, sentence in against_baseline(comparison):
+    for benchmark, comparison in board.benchmarks.items() if shows_differences(board) else ():
+        for pair, sentence in against_baseline(replace(comparison, is_baseline_chosen=True)):
             if pair.distinguishable and pair.b == board.baseline:
                 yield badge_and_sentence(pair, f"{benchmark}: {sentence}")

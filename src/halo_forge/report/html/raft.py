@@ -13,20 +13,24 @@ from halo_forge.report.comparison_text import Cell, rate_cell
 from halo_forge.report.html import charts
 from halo_forge.report.html.build import MAX_SETTING_CHARS, Content, flat_settings
 from halo_forge.report.html.parts import Section, Table, text_lines
-from halo_forge.report.numbers import format_points
+from halo_forge.report.numbers import format_percent, format_points
 from halo_forge.report.raft_text import (
     all_differences,
     cycle_table,
     difference_in_words,
     dropped_table,
+    further_verdicts,
     headline,
     headroom,
+    main_verdict,
     measure_label,
     measure_table,
     pair_label,
     sentences,
-    verdict_sentence,
     warning_lines,
+)
+from halo_forge.report.ranking_summary import (
+    ScoreLine,
 )
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, GAIN, REFERENCE_CYCLE, SHAM, UNLIKE, WORSE, RaftRun
 
@@ -41,9 +45,12 @@ def raft_content(run: RaftRun) -> Content:
     subline += [f"{counts['test']} to test"] if counts["test"] else []
     return Content(
         title=f"RAFT of {run.model}",
-        headline=verdict_sentence(run),
+        headline=main_verdict(run),
+        evidence=" ".join(further_verdicts(run)),
         subline=" · ".join(subline),
         tiles=list(_tiles(run)),
+        scores=list(_score_lines(run)),
+        score_titles=("model", "pass@1"),
         summary=measure_table(run),
         verdicts=list(_verdicts(run)),
         caveats=list(warning_lines(run)),
@@ -54,6 +61,13 @@ def raft_content(run: RaftRun) -> Content:
             (name, [excerpt(text, MAX_SETTING_CHARS, ())], False) for name, text in flat_settings(run.plan_without_ids)
         ],
     )
+
+
+def _score_lines(run: RaftRun) -> Iterator[ScoreLine]:
+    for name, test in run.tests.items():
+        rates = {"strict pass@1": test.strict_pass_at_1, "compile rate": test.compile_rate}
+        details = {title: Cell(format_percent(rate)) for title, rate in rates.items()}
+        yield ScoreLine(name, rate_cell(test.pass_at_1), is_leading=name == FINAL, details=details)
 
 
 def _tiles(run: RaftRun) -> Iterator[tuple[str, Cell]]:

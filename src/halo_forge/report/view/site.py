@@ -21,6 +21,7 @@ from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_
 from halo_forge.report.html.packing import problem_content, unjudged_rows
 from halo_forge.report.html.runs import Baseline, ListedRun, page_address
 from halo_forge.report.raft_text import summary_errors
+from halo_forge.report.ranking_text import shows_differences
 from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
 from halo_forge.report.view.reader import RunReader
 from halo_forge.report.view.search import SearchTerm
@@ -130,7 +131,7 @@ class Selection:
         results = join_jobs([reader.result() for reader in self.readers], notes)
         results, left_out = without_odd_runs(results, self._by_path)
         compared = tabulate(results, baseline=results[0].path, force=True, all_pairs=False)
-        self._compared = replace(compared, remarks=(*notes, *left_out, *compared.remarks))
+        self._compared = replace(compared, remarks=(*notes, *left_out, *compared.remarks), is_baseline_chosen=False)
         return self._compared
 
     def _results_version(self) -> str:
@@ -161,7 +162,7 @@ class Selection:
                 _, reader = column[0]
                 ordered = [reader.path, *(path for path in paths if path != reader.path)]  # the first is the baseline
                 links[model] = page_address(*(path.relative_to(self._catalogue.folder).as_posix() for path in ordered))
-        if not links:
+        if not links or not shows_differences(compared):
             return None
         baseline_start, *other_starts = map(_started_at, paths)
         return Baseline(compared.baseline, baseline_start < min(other_starts), links)

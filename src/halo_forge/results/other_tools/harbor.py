@@ -28,6 +28,7 @@ _RESULT = "result.json"
 _NO_VERSION = (None, "unknown")
 # The types of exception for a failure of the model's service, in Harbor and in LiteLLM.
 _SERVICE_ERROR = re.compile(r"(Unknown)?(Api|API)\w*Error|(RateLimit|InternalServer|ServiceUnavailable)Error")
+_DEFAULT_FOLDER = re.compile(r"jobs|\d{4}-\d\d-\d\d__\d\d-\d\d-\d\d")  # Harbor writes to jobs/TIMESTAMP
 _Model = TypeVar("_Model", bound=BaseModel)
 
 
@@ -87,6 +88,15 @@ def jobs_among(files: Iterable[Path], root: Path) -> list[Path]:
     """The jobs under `root` that have one of `files` as their own result, or as that of a trial."""
     folders = {folder for file in files if file.name == _RESULT for folder in file.parents[:2]}
     return [folder for folder in folders if folder.is_relative_to(root) and job_folder(folder)]
+
+
+def name_from_folder(result: Result) -> str | None:
+    """For a job that names no model, the innermost folder of its path that a person has named; otherwise ``None``."""
+    if not isinstance(result, ImportedResult) or result.model not in result.run.get("tools", ()):  # only its agent
+        return None
+    path = stored_at(result.path)
+    names = (folder.name for folder in (path, *path.parents) if folder.name not in ("", "..", _RESULT))
+    return next((name for name in names if not _DEFAULT_FOLDER.fullmatch(name)), None)
 
 
 def trial_files(folder: Path) -> list[Path]:

@@ -9,6 +9,7 @@ import os
 import re
 from contextlib import suppress
 from pathlib import Path
+from statistics import fmean
 from typing import Any
 
 from halo_forge.errors import ResultFileError, pip_install, quote_path
@@ -48,7 +49,18 @@ def read_log(path: str) -> ImportedResult:
         "problems": {"name": quote_path(log.eval.task)},
         "verifier": quote_path(scorer),
     }
-    return result_of(path, run, trials, max(0, planned - len(trials)))
+    result = result_of(path, run, trials, max(0, planned - len(trials)))
+    return result.model_copy(update={"own_score": _score_with_partial_credit(log, scorer, trials)})
+
+
+def _score_with_partial_credit(log: Any, scorer: str, trials: list[Trial]) -> float | None:
+    """The score that the log states, or else the mean that Inspect takes by default; ``None`` without such credit."""
+    rewards = [trial.reward for trial in trials if trial.reward is not None]
+    if all(reward in (0, 1) for reward in rewards):
+        return None
+    metrics: Any = next((one.metrics for one in (log.results.scores if log.results else ()) if one.name == scorer), {})
+    stated = (float(metrics[name].value) for name in ("accuracy", "mean") if name in metrics)
+    return next((value for value in stated if 0 <= value <= 1), fmean(rewards))  # other writers state percentages
 
 
 def _trial(sample: Any, scorer: str, path: str) -> Trial:

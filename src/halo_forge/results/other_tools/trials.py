@@ -40,6 +40,8 @@ class ImportedResult(Result):
     """The result of another tool's run. It exists only in memory."""
 
     trials: Annotated[tuple[Trial, ...], Field(exclude=True, repr=False)] = ()
+    own_score: Annotated[float | None, Field(exclude=True)] = None
+    """the score that Inspect has reported, if it gave partial credit"""
 
     @property
     def is_partial(self) -> bool:
@@ -81,6 +83,10 @@ def result_of(path: str, run: JSONObject, trials: Sequence[Trial], missing: int)
         missing=missing,
         tokens=TokenCount(prompt=_sum([t.tokens_in for t in trials]), completion=_sum([t.tokens_out for t in trials])),
     ).with_caveats(_caveats(trials, missing))
+
+
+def own_score(result: Result) -> float | None:
+    return result.own_score if isinstance(result, ImportedResult) else None
 
 
 def lost_trials(result: Result) -> list[Trial]:

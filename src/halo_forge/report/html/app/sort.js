@@ -8,13 +8,13 @@ function sortTable(root) {
   if (!table) return;
   const headings = [...table.tHead.rows[0].cells];
   const column = sorting.clicks ? headings.findIndex((heading) => heading.textContent === sorting.title) : -1;
-  const rows = [...table.tBodies[0].rows].sort((a, b) => a.dataset.position - b.dataset.position);
+  const rows = [...table.querySelectorAll("tr[data-position]")].sort((a, b) => a.dataset.position - b.dataset.position);
   headings.forEach((heading) => heading.removeAttribute("aria-sort"));
 
   if (column >= 0) {
     const isNumber = rows.some((row) => row.cells[column].dataset.number);
     const valueOf = (row) => (isNumber ? row.cells[column].dataset.number : row.cells[column].textContent.trim());
-    const sign = (isNumber && sorting.title !== "rank") === (sorting.clicks === 1) ? -1 : 1;
+    const sign = isNumber === (sorting.clicks === 1) ? -1 : 1;
     const names = new Intl.Collator("en", { numeric: true });
     rows.sort((a, b) => {
       const x = valueOf(a), y = valueOf(b);
@@ -22,11 +22,11 @@ function sortTable(root) {
     });
     headings[column].setAttribute("aria-sort", sign > 0 ? "ascending" : "descending");
   }
-  table.tBodies[0].append(...rows);
+  rows.forEach((row) => row.parentNode.append(row)); // a model stays in its group of the ranking
 }
 
 document.addEventListener("click", (event) => {
-  const title = event.target.closest(".sortable thead th")?.textContent;
+  const title = event.target.closest(".sortable thead th:not(.meter)")?.textContent;
   if (!title) return;
   sorting = { title, clicks: title === sorting.title ? (sorting.clicks + 1) % 3 : 1 };
   sortTable(document);
