@@ -26,7 +26,7 @@ FIELDS = {
     "problem_id", "index", "text", "n_tokens", "finish_reason", "seed", "outcome", "passed", "compiled", "cpu_s",
     "wall_s", "detail",
 }  # fmt: skip
-TIMES = ("times", "wall_s", "cpu_s")
+TIMES = ("times", "latency", "wall_s", "cpu_s")
 
 ADD = {
     "id": "add", "prompt": "Write add(a, b).", "language": "python", "category": "math",

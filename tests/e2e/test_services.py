@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 import threading
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
+from statistics import median
 
 import pytest
 
@@ -142,8 +144,21 @@ def ollama(halo: CommandLine, monkeypatch: pytest.MonkeyPatch) -> Iterator[Ollam
 def test_a_suite_ranks_ollamas_language_models_and_measures_each_once(halo: CommandLine, ollama: Ollama) -> None:
     assert halo("benchmark", "suite", "-m", "ollama:b:7b", *SMALL).status == 0
     answer = halo("benchmark", "suite", "-m", "ollama:*", *SMALL)
-    assert (answer.status, "2 models on 1 benchmark" in answer.out) == (0, True), answer.err
+    assert (answer.status, "2 models · " in answer.out) == (0, True), answer.err
     assert [body["model"] for body in ollama.chats] == ["b:7b", "a:latest"]
+
+
+def test_the_time_of_an_answer_leaves_out_our_own_queue(halo: CommandLine, mocks: Mocks) -> None:
+    assert (
+        halo("benchmark", "run", "-m", mocks["openai"].url, *SMALL, "--concurrency", "1", "--output", "r.json").status
+        == 0
+    )
+    timing = json.loads((halo.directory / "r.json").read_text())["timing"]
+    lines = (halo.directory / "r.samples.jsonl").read_text().splitlines()
+    seconds = [json.loads(line)["latency"]["seconds"] for line in lines]
+
+    assert (timing["median_answer_time"], timing["concurrency"]) == (median(seconds), 1)
+    assert sum(seconds) <= timing["generation_time"]  # the requests do not overlap, but their waits would
 
 
 def test_a_suite_does_not_show_the_score_of_replaced_weights(halo: CommandLine, ollama: Ollama) -> None:

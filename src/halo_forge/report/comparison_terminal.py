@@ -100,7 +100,7 @@ def _heading(compared: Comparison | Leaderboard) -> Iterator[RenderableType]:
     yield with_whole_commands(compared.headline, "bold")
     if choice := practical_choice(compared):
         yield Text(choice)
-    if not shows_differences(compared):
+    if compared.ranking and (isinstance(compared, Leaderboard) or not shows_differences(compared)):
         yield Text(scope(compared), "dim")
 
 

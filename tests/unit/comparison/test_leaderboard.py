@@ -53,7 +53,7 @@ def test_every_format_has_the_table() -> None:
         "| b | 80.0% (67.4% to 88.6%) | 1 (could be the best) | 70.0% (54.1% to 82.2%) | 90.0% (76.4% to 96.2%) |"
         in to_markdown(board)
     )
-    assert r"b & $\star$ 80.0\% (67.4\% to 88.6\%) & 1 & $\approx$ 70.0\%" in to_latex(board)
+    assert r"b & 80.0\% (67.4\% to 88.6\%) & 1 (could be the best) & 70.0\%" in to_latex(board)
     assert [row["y pass@1"] for row in csv.DictReader(io.StringIO(to_csv(board)))] == ["0.5", "0.9", ""]
     found = to_json(board)
     assert found["models"][2]["scores"]["y"] is None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import itertools
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -74,7 +75,7 @@ def test_four_stages_fit_one_screen_and_a_warning_says_why_there_is_no_verdict()
 def test_results_with_the_same_conclusion_share_a_line() -> None:
     better, base = discordant(30, 2, 124)
     results = [result("base", base), result("a", better), result("b", better), result("same", base)]
-    lines = shown(build_comparison(results, "base", [1]), 80)
+    lines = shown(replace(build_comparison(results, "base", [1]), is_baseline_chosen=True), 80)
     assert [line for line in lines if " against base" in line] == [
         "a, b against base: better.",
         "same against base: not distinguishable.",
@@ -101,7 +102,7 @@ def test_many_results_show_the_categories_of_two(monkeypatch: pytest.MonkeyPatch
         assert one.problems is not None
         problems = {name: count.model_copy(update={"category": name}) for name, count in one.problems.items()}
         results.append(one.model_copy(update={"problems": problems}))
-    lines = shown(build_comparison(results, "m0", [1]), 200)
+    lines = shown(replace(build_comparison(results, "m0", [1]), is_baseline_chosen=True), 200)
     (names,) = [above for above, line in itertools.pairwise(lines) if line.startswith("category")]
     assert names.split() == ["m0", "m4", "difference"]
 
