@@ -57,14 +57,15 @@ def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) 
             out().print(line, soft_wrap=True)
 
 
-def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) -> None:
+def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str], output_format: OutputFormat) -> None:
     """Say which result became the baseline without ``--baseline``, and why.
 
     halo-forge sorts a folder and the shell sorts a glob, so the same files can give different baselines.
     """
     comparisons = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
     results = [row.result for part in comparisons for row in part.rows]
-    if len({result.name for result in results}) < 2 or not shows_differences(compared):
+    has_differences = output_format in ("json", "csv") or shows_differences(compared)
+    if len({result.name for result in results}) < 2 or not has_differences:
         return
     first = next(result for result in results if result.name == compared.baseline)
     why = "it was named first"

@@ -167,7 +167,7 @@ def test_the_models_that_no_other_beats_in_both() -> None:
     models = {"q8": (30, 8, 10.0), "q4": (30, 4, 20.0), "q3": (10, 5, 50.0), "q2": (0, 2, 40.0)}
     compared = compare([sized(name, "x", *numbers) for name, numbers in models.items()])
     found = compared.trade_offs
-    assert r"| 2 GiB | \* 20 tokens/s | \* 0.2 Wh | \* \$75.00 | \* \$100.00 |" in compared._repr_markdown_()
+    assert r"| 2 GiB | \* 20 tokens/s | \* 0.2 Wh | \$75.00 | \* \$100.00 |" in compared._repr_markdown_()
     unbeaten = {one.resource.key: [name for name, point in one.points.items() if point.unbeaten] for one in found}
     assert unbeaten["size_bytes"] == ["q4", "q2"]
     assert unbeaten["tokens_per_second"] == ["q4", "q3"]

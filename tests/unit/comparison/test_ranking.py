@@ -35,7 +35,7 @@ def test_small_losses_add_up_unless_they_are_the_same_problems() -> None:
     scores = {"part": [16], "weak": [12] * 3, "near": [15] * 3, "best": [16] * 3}
     board = board_of(scores)
     assert board.standings("x")["weak"] == "not_distinguishable_from_best"
-    assert board.headline == "best leads with 80.0%, but near could be as good."
+    assert board.headline == "Of the 3 ranked models, best leads with 80.0%, but near could be as good."
     assert [line.split()[0] for line in str(board).splitlines()[2:6]] == ["best", "near", "weak", "part"]
     assert [record["rank"] for record in board.records()] == [None, 3, 2, 1]
     assert to_json(board)["ranking"][2]["beaten_by"] == "best"

@@ -42,7 +42,7 @@ def compare_results(options: CompareOptions) -> int:
     declare(reads=files_of(results), writes=[output, *reports])
 
     if options.baseline is None:
-        note_baseline(comparison, options.results)
+        note_baseline(comparison, options.results, options.format_ if options.output is None else "json")
     if output is not None:
         write_file(output.path, as_text(comparison, "json").encode())
     try:

@@ -65,7 +65,7 @@ def report_results(options: ReportOptions) -> None:
         print_result(results[0], overview)
     elif output_format is not None:
         if options.baseline is None:
-            note_baseline(comparison(), options.results)
+            note_baseline(comparison(), options.results, output_format)
         print_comparison(comparison(), output_format)
     _write_trajectories(trajectories)
     write_reports(reports)
