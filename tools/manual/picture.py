@@ -16,7 +16,7 @@ from pathlib import Path
 from playwright.sync_api import sync_playwright
 
 PICTURE = Path(__file__).parents[2] / "docs/report.png"
-_WIDTH = 1200
+_WIDTH = 1280
 
 
 def main() -> None:

@@ -59,7 +59,8 @@ def sensitive_models(
         """A model's scores after one observation after another has moved to `target`, as far as its doubt allows."""
         room = np.abs(target - scores[name])
         spent = np.minimum(np.cumsum(room), doubts.get(name, 0) * len(benchmarks))
-        return scores[name] + np.sign(target - scores[name]) * np.diff(spent, prepend=0)
+        steps: Scores = np.sign(target - scores[name]) * np.diff(spent, prepend=0)
+        return scores[name] + steps
 
     def standing(gaps: Scores) -> tuple[bool, bool]:
         return bool(gaps.sum() > ROUNDING), is_above_0(gaps, alpha)
