@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import sys
 import xml.etree.ElementTree as ET
@@ -50,7 +51,7 @@ def test_of_a_run_and_of_its_files_is_the_same(scored: CommandLine) -> None:
     answer = scored("benchmark", "report", "x.json", "--html", "again.html")
     assert (answer.status, answer.out) == (0, "")
     assert text_of(scored, "again.html") == text_of(scored, "reports/score.html")
-    assert "samples.jsonl on problems" in text_of(scored, "again.html")
+    assert re.search(r"<h1>samples.jsonl scores .* on problems", text_of(scored, "again.html"))
 
 
 def test_what_is_kept_for_it(scored: CommandLine) -> None:

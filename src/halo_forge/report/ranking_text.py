@@ -28,7 +28,8 @@ def is_in_rank_order(compared: Comparison | Leaderboard) -> bool:
 
 def shows_differences(compared: Comparison | Leaderboard) -> bool:
     """Whether to show the tests against the baseline. In a ranking, they would be a second answer."""
-    return compared.is_baseline_chosen or not is_in_rank_order(compared)
+    is_pair = isinstance(compared, Comparison) and len(compared.ranking) == 2  # any others have only totals
+    return is_pair or compared.is_baseline_chosen or not is_in_rank_order(compared)
 
 
 def table_order(compared: Comparison | Leaderboard) -> list[str]:
