@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import itertools
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -53,7 +54,7 @@ def test_the_table_is_split_where_the_window_is_narrow(
         assert word in text
 
 
-def test_four_stages_fit_one_screen_and_the_headline_says_why_there_is_no_verdict() -> None:
+def test_four_stages_fit_one_screen_and_a_warning_says_why_there_is_no_verdict() -> None:
     results = [
         changed(
             result(name, [(20, passed)] * 5),
@@ -67,14 +68,14 @@ def test_four_stages_fit_one_screen_and_the_headline_says_why_there_is_no_verdic
     assert len(lines) <= 22
     assert sum(line.startswith("model ") for line in lines) == 1
     assert text.count("too few") == 1
-    assert "because 5 problems are too few" in " ".join(lines[:2])
+    assert "WARNING: 5 problems are too few" in " ".join(lines)
     assert "*" not in text
 
 
 def test_results_with_the_same_conclusion_share_a_line() -> None:
     better, base = discordant(30, 2, 124)
     results = [result("base", base), result("a", better), result("b", better), result("same", base)]
-    lines = shown(build_comparison(results, "base", [1]), 80)
+    lines = shown(replace(build_comparison(results, "base", [1]), is_baseline_chosen=True), 80)
     assert [line for line in lines if " against base" in line] == [
         "a, b against base: better.",
         "same against base: not distinguishable.",
@@ -101,7 +102,7 @@ def test_many_results_show_the_categories_of_two(monkeypatch: pytest.MonkeyPatch
         assert one.problems is not None
         problems = {name: count.model_copy(update={"category": name}) for name, count in one.problems.items()}
         results.append(one.model_copy(update={"problems": problems}))
-    lines = shown(build_comparison(results, "m0", [1]), 200)
+    lines = shown(replace(build_comparison(results, "m0", [1]), is_baseline_chosen=True), 200)
     (names,) = [above for above, line in itertools.pairwise(lines) if line.startswith("category")]
     assert names.split() == ["m0", "m4", "difference"]
 
@@ -116,12 +117,9 @@ def test_p_in_words(p: float, words: str) -> None:
 
 def test_of_equals_none_is_the_best() -> None:
     alike = [result(name, [(2, 1), (2, 1)]) for name in ("a", "b", "c")]
-    assert (
-        headline(build_comparison(alike, "a", [1]))
-        == "The data cannot tell which is best: they all scored the same at pass@1."
-    )
+    assert headline(build_comparison(alike, "a", [1])) == "The data cannot tell which is best: all 3 scored 50.0%."
     better = [*alike[:2], result("c", [(2, 2), (2, 1)])]
-    assert headline(build_comparison(better, "a", [1])).startswith("Best at pass@1: c (75.0%).")
+    assert headline(build_comparison(better, "a", [1])).startswith("c leads with 75.0%")
 
 
 def test_points() -> None:

@@ -35,14 +35,14 @@ def compare_results(options: CompareOptions) -> int:
         force=options.force,
         rule=rule,
         tries=options.tries,
-        all_pairs=rule is not None or options.output is not None or options.format_ in ("json", "csv"),
+        all_pairs=rule is not None or options.output is not None or options.format_ == "json",
         sources=options.results,
     )
     reports = render_reports(comparison, page, folder)
     declare(reads=files_of(results), writes=[output, *reports])
 
     if options.baseline is None:
-        note_baseline(comparison, options.results)
+        note_baseline(comparison, options.results, options.format_ if options.output is None else "json")
     if output is not None:
         write_file(output.path, as_text(comparison, "json").encode())
     try:
