@@ -18,7 +18,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from itertools import islice
 
-from halo_forge.host import PACKAGES_VARIABLE, container_host, setting_variable, shell_join, shell_program
+from halo_forge.host import (
+    adding_to_image,
+    container_host,
+    shell_join,
+    shell_program,
+)
 
 
 class HaloForgeError(Exception):
@@ -245,8 +250,7 @@ def require_linux() -> None:
 def pip_install(*arguments: str) -> str:
     """The ``pip install`` command for a message; see `pip_command`. Our container gets packages by a variable."""
     if container_host() is not None:
-        packages = [*os.environ.get(PACKAGES_VARIABLE, "").split(), *(a for a in arguments if not a.startswith("-"))]
-        return setting_variable(PACKAGES_VARIABLE, " ".join(packages))
+        return adding_to_image(*(argument for argument in arguments if not argument.startswith("-")))
     return pip_command("install", *arguments)
 
 

@@ -43,6 +43,7 @@ class Host:
         program: the shell command that starts halo-forge there.
         roots: its absolute paths that are mounted.
         prefix: the directory below which they are mounted; empty if they keep their paths.
+        parts: what the image has (see `halo_forge._util.image_parts`); ``None`` if the command adds nothing to it.
     """
 
     platform: str
@@ -50,6 +51,7 @@ class Host:
     program: str
     roots: Sequence[str]
     prefix: str
+    parts: Sequence[str] | None = None
 
     @property
     def is_windows(self) -> bool:
@@ -155,6 +157,28 @@ def setting_variable(name: str, value: str) -> str:
     if user_shell() == "sh":
         return f"export {name}={shlex.quote(value)}"
     return f'set "{name}={value}"' if user_shell() == "cmd" else f"$env:{name} = '{value}'"
+
+
+def adding_to_image(*packages: str) -> str:
+    """The command after which our container has these packages too."""
+    return setting_variable(PACKAGES_VARIABLE, " ".join([*os.environ.get(PACKAGES_VARIABLE, "").split(), *packages]))
+
+
+def apt_install(packages: str) -> str:
+    """The command that installs Debian's packages where this process runs."""
+    if container_host() is None:
+        return f"apt install {packages}"
+    return adding_to_image(*(f"apt:{name}" for name in packages.split()))
+
+
+def log_folder() -> Path | None:
+    """In our container, the folder for a log that a message names: the host can't open the usual places."""
+    return None if container_host() is None else Path.cwd()
+
+
+def own_command() -> str:
+    """How advice names this program, so that the advised command runs where this one does."""
+    return "halo-forge" if (host := container_host()) is None else host.program
 
 
 def program() -> str:

@@ -13,9 +13,10 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
+from halo_forge._util.image_parts import ALL_TOOLS
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS, discard_output
 from halo_forge.cli.commands.benchmark import FIRST_RUN
-from halo_forge.cli.typer_adapter import Command, LazyCommands
+from halo_forge.cli.typer_adapter import ARGUMENTS_KEY, Command, LazyCommands
 from halo_forge.errors import MISSING_PROMPTS, Cancelled, HaloForgeError, TooFewProblems, UserError
 from halo_forge.host import with_line_continuations
 from halo_forge.version import __version__
@@ -37,21 +38,23 @@ The model gives single answers, as on HumanEval, or works as an agent in a shell
 repository. Start with benchmark run.
 """
 
+_TRAINING = ("train", "llamacpp")  # a training may end with an export, which is too late to add to the image
+
 # The commands by group and name. Each refers to its options in `commands`, and to its function in `handlers`.
 _COMMANDS = {
     "benchmark": {
         "run": Command("benchmark.RunOptions", "benchmark:run_benchmark"),
         "score": Command("benchmark.ScoreOptions", "benchmark:score_samples"),
         "suite": Command("benchmark.SuiteOptions", "suite:measure_suite"),
-        "checkpoints": Command("benchmark.CheckpointsOptions", "suite:measure_folder", needs_torch=True),
-        "full": Command("training.FullOptions", "training:run_raft", needs_torch=True),
+        "checkpoints": Command("benchmark.CheckpointsOptions", "suite:measure_folder", parts=_TRAINING),
+        "full": Command("training.FullOptions", "training:run_raft", parts=_TRAINING),
         "merge": Command("benchmark.MergeOptions", "benchmark:merge_results"),
         "compare": Command("benchmark.CompareOptions", "compare:compare_results", needs_linux=False, is_native=True),
         "decide": Command("benchmark.DecideOptions", "decide:decide_between"),
         "report": Command("benchmark.ReportOptions", "report:report_results", needs_linux=False, is_native=True),
     },
-    "sft": {"train": Command("training.SftOptions", "training:run_sft", needs_torch=True)},
-    "raft": {"train": Command("training.RaftOptions", "training:run_raft", needs_torch=True)},
+    "sft": {"train": Command("training.SftOptions", "training:run_sft", parts=_TRAINING)},
+    "raft": {"train": Command("training.RaftOptions", "training:run_raft", parts=_TRAINING)},
     "data": {
         "list": Command("tools.ListOptions", "data_list:list_sets", needs_linux=False),
         "show": Command("tools.ShowOptions", "data_list:show", needs_linux=False),
@@ -63,15 +66,17 @@ _COMMANDS = {
     },
     "models": {
         "list": Command("tools.ModelsOptions", "models:list_models", needs_linux=False),
-        "pull": Command("tools.PullOptions", "models:pull", needs_linux=False),
-        "export": Command("export.ModelExportOptions", "models_export:run_export", needs_torch=True),
+        "pull": Command("tools.PullOptions", "models:pull", needs_linux=False, fills_cache=True),
+        "export": Command("export.ModelExportOptions", "models_export:run_export", parts=_TRAINING),
     },
-    "verifiers": {"list": Command("tools.VerifiersOptions", "doctor:list_verifiers")},
+    "verifiers": {"list": Command("tools.VerifiersOptions", "doctor:list_verifiers", parts=ALL_TOOLS)},
     "halo-forge": {
         "view": Command("tools.ViewOptions", "view:run_view", needs_linux=False, is_native=True),
-        "serve": Command("serve.ServeOptions", "serve:run_server"),
+        "serve": Command("serve.ServeOptions", "serve:run_server", parts=(*ALL_TOOLS, "serve")),
         "cache": Command("tools.CacheOptions", "cache:run_cache"),
-        "doctor": Command("tools.DoctorOptions", "doctor:run_doctor", on_host="doctor_container:check_container"),
+        "doctor": Command(
+            "tools.DoctorOptions", "doctor:run_doctor", parts=None, on_host="doctor_container:check_container"
+        ),
     },
 }
 _GROUP_HELP = {
@@ -93,6 +98,7 @@ class _Group(TyperGroup):
         self.commands = LazyCommands({**_COMMANDS[name], **self.commands})  # `self.commands` holds the subgroups
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        ctx.meta.setdefault(ARGUMENTS_KEY, list(args))
         # Typer's own flags default to None. It would import pydantic to check that, which doubles the time of --help.
         for parameter in self.get_params(ctx):
             if getattr(parameter, "is_flag", False):

@@ -12,6 +12,7 @@ from typing import Annotated, Any, Literal
 from typer import Argument, Option
 
 from halo_forge.cli import completion
+from halo_forge.cli.roles import Role, with_role
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.host import local_path
 from halo_forge.models.controls import CONTROLS, Control
@@ -32,15 +33,18 @@ def _set_verbose(is_wanted: bool) -> None:
         os.environ["HALO_FORGE_VERBOSE"] = "1"  # see `halo_forge._util.verbose`
 
 
-path_argument = partial(Argument, parser=expand_home)
-path_option = partial(Option, parser=expand_home)
-set_option = partial(path_option, metavar="SET", autocompletion=completion.problem_sets)
-model_option = partial(path_option, metavar="MODEL", autocompletion=completion.models)
+text_argument = partial(with_role, Argument, role=Role.TEXT)
+text_option = partial(with_role, Option, role=Role.TEXT)
+path_argument = partial(text_argument, role=Role.PATH, parser=expand_home)
+path_option = partial(text_option, role=Role.PATH, parser=expand_home)
+set_option = partial(path_option, role=Role.SET, metavar="SET", autocompletion=completion.problem_sets)
+model_option = partial(path_option, role=Role.MODEL, metavar="MODEL", autocompletion=completion.models)
 
 
 def output_option(metavar: str, help_text: str, default: str | None = None) -> Any:
     """``--output``, which each command describes in its own way. `default` is only shown in the help."""
-    return path_option("--output", "-o", metavar=metavar, help=help_text, show_default=default or False)
+    role = Role.OUTPUT_FOLDER if metavar == "DIR" else Role.OUTPUT_FILE
+    return path_option("--output", "-o", role=role, metavar=metavar, help=help_text, show_default=default or False)
 
 
 # Options that a command may use without inheriting their group, or with a different default.
@@ -52,11 +56,13 @@ PROMPTS = set_option(
 )
 KeyOption = Annotated[
     list[str] | None,
-    Option(metavar="FIELD=KEY", help="Which key of your file has a field, such as tests=test_code; repeatable."),
+    text_option(metavar="FIELD=KEY", help="Which key of your file has a field, such as tests=test_code; repeatable."),
 ]
 Metrics = Annotated[
     str | None,
-    Option(metavar="M,M,…", help="Also report pass^K (all of K samples pass) or g-pass@K_TAU (a share TAU passes)."),
+    text_option(
+        metavar="M,M,…", help="Also report pass^K (all of K samples pass) or g-pass@K_TAU (a share TAU passes)."
+    ),
 ]
 Output = Annotated[
     str | None,
@@ -67,18 +73,25 @@ Output = Annotated[
     ),
 ]
 Config = Annotated[
-    str | None, path_option(metavar="FILE", help="Read options from a TOML file. Those given here take precedence.")
+    str | None,
+    path_option(
+        role=Role.TOML, metavar="FILE", help="Read options from a TOML file. Those given here take precedence."
+    ),
 ]
 AsJson = Annotated[bool, Option("--json", help="Print the result as JSON, and all else to standard error.")]
-Html = Annotated[str | None, path_option(metavar="FILE", help="Also write a report as one HTML file.")]
-Figures = Annotated[str | None, path_option(metavar="DIR", help="Also draw charts for papers, as SVG and PNG.")]
+Html = Annotated[
+    str | None, path_option(role=Role.OUTPUT_FILE, metavar="FILE", help="Also write a report as one HTML file.")
+]
+Figures = Annotated[
+    str | None, path_option(role=Role.OUTPUT_FOLDER, metavar="DIR", help="Also draw charts for papers, as SVG and PNG.")
+]
 Results = Annotated[list[str], path_argument(metavar="RESULT", help="Result files, or folders of them.")]
 Baseline = Annotated[
     str | None, path_option(metavar="RESULT", help="The result to compare the others with.", show_default="the first")
 ]
 Require = Annotated[
     str | None,
-    Option(
+    text_option(
         metavar="WHAT",
         help="Fail unless no-worse, better or equivalent to the baseline.",
         autocompletion=completion.gates,
@@ -86,8 +99,10 @@ Require = Annotated[
 ]
 Cluster = Annotated[
     str | None,
-    Option(
-        metavar="ADDRESS", help="Judge on other machines: a Ray cluster's HOST:PORT, auto, or URLs of halo-forge serve."
+    text_option(
+        role=Role.SERVERS,
+        metavar="ADDRESS",
+        help="Judge on other machines: a Ray cluster's HOST:PORT, auto, or URLs of halo-forge serve.",
     ),
 ]
 AgentConfig = Annotated[
@@ -109,7 +124,7 @@ Verbose = Annotated[
 ]
 MaxSamples = Annotated[int | None, Option(metavar="N", help="At most N samples per problem.", show_default="20")]
 Fresh = Annotated[bool, Option("--fresh", help="Start over. The stored run is renamed, not deleted.")]
-Gpus = Annotated[str | None, Option(metavar="N|all", help="Use N GPUs of this machine, or all.", show_default="1")]
+Gpus = Annotated[str | None, text_option(metavar="N|all", help="Use N GPUs of this machine, or all.", show_default="1")]
 DryRun = Annotated[
     bool,
     Option("--dry-run", help="Check everything and print the plan: samples, tokens, cost, precision. Run nothing."),
@@ -124,7 +139,7 @@ HardwareMetrics = Annotated[
 ]
 Protocol = Annotated[
     str | None,
-    Option(
+    text_option(
         metavar="HARNESS",
         help="Prompt, sample and judge like another harness: evalplus, lm-eval, bigcode or livecodebench.",
         autocompletion=completion.protocols,
@@ -148,20 +163,23 @@ class ProblemOptions(Options):
     key: KeyOption = None
     limit: Annotated[int | None, Option(metavar="N", help="Only the first N problems.")] = None
     only: Annotated[
-        str | None, path_option(metavar="FILE", help="Only the problems whose ids are in this file, one on each line.")
+        str | None,
+        path_option(
+            role=Role.FILE, metavar="FILE", help="Only the problems whose ids are in this file, one on each line."
+        ),
     ] = None
-    since: Annotated[str | None, Option(metavar="DATE", help="Only problems from this day or month on: 2024-08.")] = (
-        None
-    )
-    until: Annotated[str | None, Option(metavar="DATE", help="Only problems up to the end of this day or month.")] = (
-        None
-    )
+    since: Annotated[
+        str | None, text_option(metavar="DATE", help="Only problems from this day or month on: 2024-08.")
+    ] = None
+    until: Annotated[
+        str | None, text_option(metavar="DATE", help="Only problems up to the end of this day or month.")
+    ] = None
     shuffle: Annotated[
         int | None, Option(metavar="SEED", help="Put the problems in random order, so that --limit takes a sample.")
     ] = None
     shard: Annotated[
         str | None,
-        Option(metavar="I/N", help="Only the I-th of N parts of the problems; benchmark merge joins the results."),
+        text_option(metavar="I/N", help="Only the I-th of N parts of the problems; benchmark merge joins the results."),
     ] = None
 
 
@@ -180,14 +198,15 @@ class ModelOptions(Options):
         ),
     ] = None
     model_name: Annotated[
-        str | None, Option(metavar="NAME", help="The model's name in results.", show_default="that of its file")
+        str | None, text_option(metavar="NAME", help="The model's name in results.", show_default="that of its file")
     ] = None
     engine: Annotated[
-        str, Option(metavar="NAME", help="The engine that runs the model.", autocompletion=completion.engines)
+        str, text_option(metavar="NAME", help="The engine that runs the model.", autocompletion=completion.engines)
     ] = "auto"
     engine_option: Annotated[
         list[str] | None,
-        Option(
+        text_option(
+            role=Role.SETTING,
             metavar="KEY=VALUE",
             help="A setting of the engine; repeatable. llama.cpp takes context, gpu_layers, threads, slots, "
             "cache_type, flash_attention, kv_unified, ubatch_size, gpus_per_replica and chat_template, "
@@ -205,11 +224,16 @@ class ModelOptions(Options):
     ] = None
     max_cost: MaxCost = None
     request_field: Annotated[
-        list[str] | None, Option(metavar="KEY=JSON", help="An extra field for each request to a server; repeatable.")
+        list[str] | None,
+        text_option(metavar="KEY=JSON", help="An extra field for each request to a server; repeatable."),
     ] = None
     header: Annotated[
         list[str] | None,
-        Option(metavar="NAME=VALUE", help="An HTTP header for the server, such as 'X-Team=$VARIABLE'; repeatable."),
+        text_option(
+            role=Role.HEADER,
+            metavar="NAME=VALUE",
+            help="An HTTP header for the server, such as 'X-Team=$VARIABLE'; repeatable.",
+        ),
     ] = None
 
 
@@ -251,7 +275,7 @@ class SamplingOptions(ControlOptions, Options):
     ] = None
     reasoning_effort: Annotated[
         str | None,
-        Option(
+        text_option(
             metavar="LEVEL",
             help="Such as low, medium or high.",
             show_default="the model's",
@@ -276,7 +300,7 @@ class SamplingOptions(ControlOptions, Options):
     ] = None
     protocol: Protocol = None
     system_prompt: Annotated[
-        str | None, Option(metavar="TEXT", help="The system message of a chat.", show_default="the model's own")
+        str | None, text_option(metavar="TEXT", help="The system message of a chat.", show_default="the model's own")
     ] = None
     prompt_style: Style = "auto"
     prompt_revision: Annotated[
@@ -284,14 +308,15 @@ class SamplingOptions(ControlOptions, Options):
         Option(metavar="N", help="1 gives the prompts of version 1.0.", show_default="the newest, or a stored run's"),
     ] = None
     stop: Annotated[
-        list[str] | None, Option(metavar="TEXT", help="A stop sequence for completions, never for chat; repeatable.")
+        list[str] | None,
+        text_option(metavar="TEXT", help="A stop sequence for completions, never for chat; repeatable."),
     ] = None
     stop_after_code: Annotated[
         bool, Option("--stop-after-code", help="End a chat answer after its first complete program, to save tokens.")
     ] = False
     fim_template: Annotated[
         str | None,
-        Option(
+        text_option(
             metavar="NAME",
             help="For problems with a suffix: a template's name, or a text with {prefix} and {suffix}.",
             show_default="by the model's tokens",
@@ -347,7 +372,8 @@ class JudgingOptions(Options):
 
     verifier: Annotated[
         str,
-        Option(
+        text_option(
+            role=Role.VERIFIER,
             metavar="NAME",
             help="auto (by language), or one of `halo-forge verifiers list`.",
             autocompletion=completion.verifiers,
@@ -361,14 +387,19 @@ class JudgingOptions(Options):
     ] = None
     compile_flags: Annotated[
         str | None,
-        Option(metavar="FLAGS", help="Replace the compiler's flags.", show_default="C: -w -O2; C++: -O2 -std=gnu++17"),
+        text_option(
+            role=Role.FLAGS,
+            metavar="FLAGS",
+            help="Replace the compiler's flags.",
+            show_default="C: -w -O2; C++: -O2 -std=gnu++17",
+        ),
     ] = None
     python: Annotated[
         str | None,
         path_option(
             "--python",
             metavar="ENV",
-            help="Run Python solutions and tests in this virtual environment.",
+            help="Run Python solutions and tests in this virtual environment, or with a requirements file.",
             show_default="only the standard library",
         ),
     ] = None
@@ -378,7 +409,7 @@ class JudgingOptions(Options):
     cluster: Cluster = None
     sandbox: Annotated[
         str,
-        Option(
+        text_option(
             metavar="NAME",
             help="strict (bubblewrap), confined (no namespaces), or auto: the first that works here.",
             autocompletion=completion.sandboxes,
@@ -401,7 +432,9 @@ class OutputOptions(Options):
     as_json: AsJson = False
     verbose: Verbose = False
     html: Html = None
-    k: Annotated[str | None, Option(metavar="K,K,…", help="Report pass@k for these k.", show_default="1,5,10")] = None
+    k: Annotated[str | None, text_option(metavar="K,K,…", help="Report pass@k for these k.", show_default="1,5,10")] = (
+        None
+    )
     metrics: Metrics = None
     price_in: Annotated[float | None, Option(metavar="USD", help="The price of a million prompt tokens.")] = None
     price_out: Annotated[float | None, Option(metavar="USD", help="The price of a million generated tokens.")] = None
@@ -423,7 +456,8 @@ class OutputOptions(Options):
     ] = False
     track: Annotated[
         list[str] | None,
-        Option(
+        text_option(
+            role=Role.TRACKER,
             metavar="TRACKER",
             help="Log the result to mlflow, wandb, trackio or tensorboard; repeatable.",
             autocompletion=completion.trackers,

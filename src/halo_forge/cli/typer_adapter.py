@@ -12,6 +12,7 @@ import sys
 from collections import Counter, UserDict
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pkgutil import resolve_name
 from typing import Annotated, Any, ClassVar, NamedTuple, dataclass_transform, get_type_hints
 
@@ -20,11 +21,13 @@ from typer.core import TyperCommand
 
 from halo_forge.cli import container
 from halo_forge.cli.other_names import with_our_names
+from halo_forge.cli.roles import roles_of
 from halo_forge.errors import require_linux
 from halo_forge.host import with_line_continuations
 
+ARGUMENTS_KEY = "arguments"  # the command line after typer has expanded wildcards, which it does on Windows
 _COMMON_HEADING = "Common options"
-_CONTAINER_HELP = "Run in Docker or podman, with all toolchains. On macOS and Windows, commands that need Linux do."
+_CONTAINER_HELP = "Run in Docker or podman, with its toolchains. On macOS and Windows, commands that need Linux do."
 _BRIEF_HELP_KEY = "is_brief_help"
 _DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")  # [default: (the first)]
 
@@ -79,15 +82,17 @@ class Command(NamedTuple):
         handler: ``MODULE:FUNCTION`` in `halo_forge.cli.handlers`. It takes the options, and may return an exit status.
         needs_linux: whether the command runs programs, or stores a run.
         is_native: whether it only reads results, and so never runs in the container.
-        needs_torch: whether the container needs the extra ``train`` for it.
-        on_host: a handler that takes its place where the container is only the default. It gets the options by name.
+        parts: what it always needs in the container's image; ``None`` if it only inspects the image.
+        fills_cache: whether it downloads for later runs, and so belongs in the container if they do.
+        on_host: a handler that takes its place where the container is only the default. It can start the container.
     """
 
     options: str
     handler: str
     needs_linux: bool = True
     is_native: bool = False
-    needs_torch: bool = False
+    parts: tuple[str, ...] | None = ()
+    fills_cache: bool = False
     on_host: str | None = None
 
 
@@ -121,9 +126,10 @@ def _build_command(name: str, command: Command) -> Any:
 
         def invoke(self, ctx: Any) -> Any:
             option = ctx.find_root().params.get("container") or ctx.params["container"]
-            if command.is_native or not container.is_wanted(option, needs_linux=command.needs_linux):
+            needs_linux = command.needs_linux or (command.fills_cache and container.has_engine())
+            if command.is_native or not container.is_wanted(option, needs_linux=needs_linux):
                 return super().invoke(ctx)
-            raise typer.Exit(_run_in_container(command, ctx, is_explicit=bool(option)))
+            raise typer.Exit(_run_in_container(command, options, ctx, is_explicit=bool(option)))
 
         def format_options(self, ctx: Any, formatter: Any) -> None:
             _format_options(options, self.get_params(ctx), ctx, formatter)
@@ -143,13 +149,13 @@ def _build_command(name: str, command: Command) -> Any:
     return typer.main.get_command(app)
 
 
-def _run_in_container(command: Command, context: Any, *, is_explicit: bool) -> int:
+def _run_in_container(command: Command, options: type[Options], context: Any, *, is_explicit: bool) -> int:
     from halo_forge.cli.container.launcher import run_in_container
 
+    run = partial(run_in_container, context.meta[ARGUMENTS_KEY], context.params, roles_of(options), command.parts)
     if command.on_host is not None and not is_explicit:
-        return int(resolve_name(f"halo_forge.cli.handlers.{command.on_host}")(context.params))
-    output_is_folder = any(one.name == "output" and one.metavar == "DIR" for one in context.command.params)
-    return run_in_container(context.params, output_is_folder=output_is_folder, needs_torch=command.needs_torch)
+        return int(resolve_name(f"halo_forge.cli.handlers.{command.on_host}")(run))
+    return run()
 
 
 def _format_options(options: type[Options], parameters: list[Any], context: Any, formatter: Any) -> None:

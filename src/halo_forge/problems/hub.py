@@ -159,12 +159,15 @@ class DataSet:
                 yield record
 
 
+def is_hub_name(name: str) -> bool:
+    """A path such as ``data/problems.jsonl`` has the same form, so rule out local directories and data files."""
+    has_data_extension = stem(name) != os.path.basename(name)
+    return bool(_DATA_SET_NAME.fullmatch(name)) and not os.path.isdir(os.path.dirname(name)) and not has_data_extension
+
+
 def find(name: str) -> HubSet | None:
     """The data set that ``OWNER/DATASET[@REVISION][:CONFIG][:SPLIT]`` names; ``None`` if `name` names a file."""
-    match = _DATA_SET_NAME.fullmatch(name)
-    # A path such as ``data/problems.jsonl`` matches too, so rule out local directories and data file extensions.
-    has_data_extension = stem(name) != os.path.basename(name)
-    if match is None or os.path.isdir(os.path.dirname(name)) or has_data_extension:
+    if (match := _DATA_SET_NAME.fullmatch(name)) is None or not is_hub_name(name):
         return None
     return _pinned_set(match["repository"], match["revision"], match["parts"].split(":")[1:], data_set=None)
 

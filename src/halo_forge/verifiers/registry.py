@@ -196,8 +196,14 @@ def open_program_verifier(name: str, context: JudgeContext) -> Verifier:
     """
     if name in VERIFIERS:
         return VERIFIERS[name](context)
-    if name in (plugins := _plugins()):
-        return PluginVerifier(plugins[name], context)
+    require_verifier(name)
+    return PluginVerifier(_plugins()[name], context)
+
+
+def require_verifier(name: str) -> None:
+    """Raise `ToolchainError` unless a verifier has this name."""
+    if name in verifier_names():
+        return
     suggestions = difflib.get_close_matches(name, verifier_names(), n=1)
     hint = f"did you mean '{suggestions[0]}'? " if suggestions else ""
     raise ToolchainError(f"unknown verifier '{name}': {hint}there are {', '.join(verifier_names())}")

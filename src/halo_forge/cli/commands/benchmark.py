@@ -9,6 +9,7 @@ import typer
 
 from halo_forge.cli import options
 from halo_forge.cli.options import AllGroups, JudgingOptions, OutputOptions, ProblemOptions
+from halo_forge.cli.roles import Role
 from halo_forge.cli.typer_adapter import Options
 
 OutputFormat = Literal["table", "json", "csv", "markdown", "latex"]
@@ -97,7 +98,9 @@ class SuiteOptions(AllGroups):
     context: typer.Context  # for `typed_options`
     file: Annotated[
         str | None,
-        options.path_argument(metavar="FILE", help="A suite in TOML, in place of the options of its runs."),
+        options.path_argument(
+            role=Role.TOML, metavar="FILE", help="A suite in TOML, in place of the options of its runs."
+        ),
     ] = None
     model: Annotated[
         list[str] | None,
@@ -133,7 +136,7 @@ class CheckpointsOptions(AllGroups):
         **dict.fromkeys(("concurrency", "max_cost", "request_field", "header"), "no server is asked"),
     }
 
-    folder: Annotated[str, options.path_argument(metavar="FOLDER", help="The trainer's output.")]
+    folder: Annotated[str, options.path_argument(role=Role.FILE, metavar="FOLDER", help="The trainer's output.")]
     prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
     base: Annotated[str | None, options.model_option(help="The untrained model.", show_default="as recorded")] = None
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
@@ -166,7 +169,9 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     }
 
     context: typer.Context  # for `typed_options`
-    samples_file: Annotated[str, options.path_argument(metavar="SAMPLES", help="A .jsonl or .json file, or a folder.")]
+    samples_file: Annotated[
+        str, options.path_argument(role=Role.FILE, metavar="SAMPLES", help="A .jsonl or .json file, or a folder.")
+    ]
     skip_unknown: Annotated[
         bool, typer.Option("--skip-unknown", help="Skip and count the samples of problems that the set does not have.")
     ] = False
@@ -276,7 +281,7 @@ class DecideOptions(AllGroups):  # they apply to both models
         ),
     ] = field()  # type: ignore[assignment]
     model_name: Annotated[
-        list[str] | None, typer.Option(metavar="NAME", help="Give it twice: the models' names in results.")
+        list[str] | None, options.text_option(metavar="NAME", help="Give it twice: the models' names in results.")
     ] = None  # type: ignore[assignment]
     prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
     margin: Annotated[

@@ -8,6 +8,7 @@ from typer import Option
 
 from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions, SamplingOptions
+from halo_forge.cli.roles import Role
 
 
 class DataExportOptions(ProblemOptions):
@@ -92,10 +93,15 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # th
         "protocol": "the check is about the prompts that the file gets by default",
     }
 
-    model: Annotated[str, options.path_argument(metavar="MODEL", help="A model's directory, an adapter, or a hub id.")]
+    model: Annotated[
+        str,
+        options.path_argument(role=Role.MODEL, metavar="MODEL", help="A model's directory, an adapter, or a hub id."),
+    ]
     quantization: Annotated[
         str | None,
-        Option("--quantization", "-q", metavar="TYPE", help="A type from llama-quantize.", show_default="Q4_K_M"),
+        options.text_option(
+            "--quantization", "-q", metavar="TYPE", help="A type from llama-quantize.", show_default="Q4_K_M"
+        ),
     ] = None
     output: Annotated[str | None, options.output_option("DIR", "The output folder.", "models/NAME-TYPE")] = None
     check: Annotated[str | None, options.set_option(help="Test on these problems that the file is no worse.")] = None
@@ -105,10 +111,13 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # th
     max_samples: options.MaxSamples = None
     html: options.Html = None
     gguf: Annotated[
-        str | None, options.path_option(metavar="FILE", help="Check this existing GGUF file instead of converting.")
+        str | None,
+        options.path_option(
+            role=Role.FILE, metavar="FILE", help="Check this existing GGUF file instead of converting."
+        ),
     ] = None
     imatrix: Annotated[
-        str | None, options.path_option(metavar="FILE", help="An importance matrix from llama-imatrix.")
+        str | None, options.path_option(role=Role.FILE, metavar="FILE", help="An importance matrix from llama-imatrix.")
     ] = None
     llama_cpp: Annotated[
         str | None,

@@ -8,6 +8,7 @@ import typer
 
 from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions
+from halo_forge.cli.roles import Role
 
 
 class FromRepoOptions(JudgingOptions):
@@ -29,7 +30,10 @@ class FromRepoOptions(JudgingOptions):
         "cluster": "the repository and its environment are on this machine",
     }
 
-    repository: Annotated[str, options.path_argument(metavar="PATH", help="The directory in which you run the tests.")]
+    repository: Annotated[
+        str,
+        options.path_argument(role=Role.REPOSITORY, metavar="PATH", help="The directory in which you run the tests."),
+    ]
     commits: Annotated[
         bool,
         typer.Option("--commits", help="Make tasks from commits; the default if there is no Python function to use."),
@@ -42,43 +46,46 @@ class FromRepoOptions(JudgingOptions):
         ),
     ] = None
     since: Annotated[
-        str | None, typer.Option(metavar="DATE", help="Only commits or functions from this day or month on.")
+        str | None, options.text_option(metavar="DATE", help="Only commits or functions from this day or month on.")
     ] = None
     python: Annotated[
         str | None,
         options.path_option(
             "--python",
             metavar="ENV",
-            help="A Python environment in which the tests pass; by default PATH/.venv, the active one, or a tool's.",
+            help="The tests' Python environment or requirements file; by default PATH/.venv, the active or a tool's.",
         ),
     ] = None
     test: Annotated[
         str | None,
-        typer.Option(
+        options.text_option(
             metavar="COMMAND",
             help="Run the tests with this command, which may write a report to $REPORT; implies --commits.",
         ),
     ] = None
     tests: Annotated[
-        list[str] | None, typer.Option(metavar="PATH", help="Use only the tests in this file or directory; repeatable.")
+        list[str] | None,
+        options.text_option(metavar="PATH", help="Use only the tests in this file or directory; repeatable."),
     ] = None
     env: Annotated[
         list[str] | None,
-        typer.Option(
+        options.text_option(
+            role=Role.VARIABLE,
             metavar="NAME[=VALUE]",
             help="Pass this variable to the tests; only its name is stored. Repeatable; implies --commits.",
         ),
     ] = None
     keep_file: Annotated[
         list[str] | None,
-        typer.Option(
+        options.text_option(
             metavar="PATH",
             help="Put this tracked file, such as .env.test, into the set. Repeatable; implies --commits.",
         ),
     ] = None
     describe: Annotated[
         str | None,
-        typer.Option(
+        options.text_option(
+            role=Role.MODEL,
             metavar="MODEL",
             help="Have this model describe each commit. It gets the change and its tests; implies --commits.",
         ),
@@ -93,12 +100,12 @@ class FromRepoOptions(JudgingOptions):
     install: Annotated[
         bool,
         typer.Option(
-            "--install", help="Download the Python or Node packages that old commits need; implies --commits."
+            "--install", help="Download the packages that old commits or the container lack; implies --commits."
         ),
     ] = False
     database: Annotated[
         list[str] | None,
-        typer.Option(
+        options.text_option(
             metavar="SERVER",
             help="Start postgresql or redis in each sandbox; also takes its URL. Repeatable; implies --commits.",
         ),

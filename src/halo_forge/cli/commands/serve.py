@@ -7,7 +7,8 @@ from typing import Annotated, ClassVar
 import typer
 
 from halo_forge.cli import options
-from halo_forge.cli.options import JudgingOptions, path_option
+from halo_forge.cli.options import JudgingOptions, path_option, text_option
+from halo_forge.cli.roles import Role
 
 
 class ServeOptions(JudgingOptions):
@@ -35,14 +36,15 @@ class ServeOptions(JudgingOptions):
     context: typer.Context = None  # type: ignore[assignment]  # typer fills it in, for `typed_options`
     port: Annotated[int, typer.Option(help="0 takes a free port.")] = 8080
     host: Annotated[
-        str, typer.Option(metavar="ADDRESS", help="Where to listen. Any address but loopback needs a token.")
+        str, text_option(metavar="ADDRESS", help="Where to listen. Any address but loopback needs a token.")
     ] = "127.0.0.1"
     token: Annotated[
-        str | None, typer.Option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.")
+        str | None, text_option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.")
     ] = None
     queue: Annotated[int, typer.Option(help="Queue at most this many requests; refuse the rest.")] = 1024
     prompts: Annotated[
-        str | None, path_option("--prompts", "-p", metavar="SET", help="Serve these problems as agent episodes.")
+        str | None,
+        path_option("--prompts", "-p", role=Role.SET, metavar="SET", help="Serve these problems as agent episodes."),
     ] = None
     sessions: Annotated[int, typer.Option(metavar="N", help="Keep at most N episodes open at once.")] = 256
     session_timeout: Annotated[
@@ -52,7 +54,12 @@ class ServeOptions(JudgingOptions):
         float, typer.Option(metavar="S", help="How long a new episode waits for a free session.")
     ] = 3600
     nemo_gym: Annotated[
-        str | None, path_option(metavar="DIR", help="Write NeMo Gym's configuration and data set for this server here.")
+        str | None,
+        path_option(
+            role=Role.OUTPUT_FOLDER,
+            metavar="DIR",
+            help="Write NeMo Gym's configuration and data set for this server here.",
+        ),
     ] = None
     max_steps: Annotated[
         int | None, typer.Option(metavar="N", help="Allow at most N commands per episode.", show_default="100")
@@ -61,7 +68,5 @@ class ServeOptions(JudgingOptions):
     allow_in_process: options.AllowInProcess = False
     no_verdict: Annotated[
         str,
-        typer.Option(
-            metavar="REWARD", help="What /get_reward gives an answer without a verdict: a number, or 'error'."
-        ),
+        text_option(metavar="REWARD", help="What /get_reward gives an answer without a verdict: a number, or 'error'."),
     ] = "0"

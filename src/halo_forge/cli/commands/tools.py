@@ -8,6 +8,7 @@ import typer
 
 from halo_forge.cli import completion, options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions
+from halo_forge.cli.roles import Role
 from halo_forge.cli.typer_adapter import Options
 
 VIEW_PORT = 8766
@@ -15,6 +16,7 @@ VIEW_PORT = 8766
 SetArgument = Annotated[
     str,
     options.path_argument(
+        role=Role.SET,
         metavar="SET",
         help="A name from `halo-forge data list`, composed:N, a data set of the hub, a file, a folder or a loader.",
         autocompletion=completion.problem_sets,
@@ -30,7 +32,7 @@ class ShowOptions(Options):
     """Show the problems of a set, or one of them."""
 
     problem_set: SetArgument
-    problem_id: Annotated[str | None, typer.Argument(metavar="ID", help="Show this problem in full.")] = None
+    problem_id: Annotated[str | None, options.text_argument(metavar="ID", help="Show this problem in full.")] = None
     key: options.KeyOption = None
 
 
@@ -113,7 +115,10 @@ class PullOptions(Options):
     """Fetch a built-in model, or one from the hub."""
 
     name: Annotated[
-        str, typer.Argument(metavar="MODEL", help="A built-in name, a hub id, or OWNER/NAME:TYPE for a GGUF file.")
+        str,
+        options.text_argument(
+            role=Role.MODEL, metavar="MODEL", help="A built-in name, a hub id, or OWNER/NAME:TYPE for a GGUF file."
+        ),
     ]
 
 
@@ -133,7 +138,7 @@ class CacheOptions(Options):
 
     clear: Annotated[
         list[str] | None,
-        typer.Option(
+        options.text_option(
             "--clear",
             metavar="PART",
             help="Remove a part, such as swe-bench; repeatable. 'all' removes every part that can be rebuilt.",

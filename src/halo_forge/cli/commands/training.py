@@ -8,6 +8,7 @@ from typer import Context, Option
 
 from halo_forge.cli import completion, options
 from halo_forge.cli.options import AllGroups
+from halo_forge.cli.roles import Role
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.training.enums import NOT_FOR_RAFT, Control, Keep, KeepMerged, References
 
@@ -56,7 +57,7 @@ class TrainingOptions(Options):
     rank: Annotated[int | None, Option(metavar="N", help="The rank of the LoRA adapter.", show_default="16")] = None
     layers: Annotated[
         str | None,
-        Option(
+        options.text_option(
             metavar="KINDS",
             help="The layers to train, comma-separated: attention, mlp, experts, routers.",
             show_default="all but routers",
@@ -65,7 +66,7 @@ class TrainingOptions(Options):
     train_gpus: Annotated[int | None, Option(metavar="N", help="Train on N GPUs.", show_default="--gpus")] = None
     export: Annotated[
         str | None,
-        Option(
+        options.text_option(
             metavar="gguf",
             help="Also write model.gguf for llama.cpp, in f16; or gguf:f32, gguf:bf16 or gguf:q8_0.",
             autocompletion=completion.exports,
@@ -95,7 +96,8 @@ class CycleOptions(Options):
     ] = None
     teacher_option: Annotated[
         list[str] | None,
-        Option(
+        options.text_option(
+            role=Role.SETTING,
             metavar="KEY=VALUE",
             help="An option of benchmark run for the teacher alone, such as think-budget=4096, concurrency=8 or "
             "price-in=0.5; repeatable.",
@@ -247,7 +249,8 @@ class FullOptions(RaftOptions):
         ),
     ] = None
     train_only: Annotated[
-        str | None, options.path_option(metavar="FILE", help="Like --only, for the problems of --train-prompts.")
+        str | None,
+        options.path_option(role=Role.FILE, metavar="FILE", help="Like --only, for the problems of --train-prompts."),
     ] = None
     test_share: Annotated[
         float | None,
@@ -303,9 +306,9 @@ class SftOptions(TrainingOptions):
         ),
     ] = None
     prompt_columns: Annotated[
-        str | None, Option(metavar="A,B", help="The columns of the prompt, if they have unusual names.")
+        str | None, options.text_option(metavar="A,B", help="The columns of the prompt, if they have unusual names.")
     ] = None
-    answer_columns: Annotated[str | None, Option(metavar="A,B", help="The columns of the answer.")] = None
+    answer_columns: Annotated[str | None, options.text_option(metavar="A,B", help="The columns of the answer.")] = None
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "models/sft")] = None
     gpus: options.Gpus = None
     prompt_style: options.Style = "auto"

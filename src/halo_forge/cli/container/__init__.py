@@ -1,7 +1,8 @@
 """Runs a command of halo-forge in Docker or podman: with ``--container``, and on macOS and Windows.
 
 `launcher` runs on the user's system. It asks `sharing` what the command needs of that system, and `image` for the
-image. In the container, `supervisor` starts the command. The two talk over a `channel`.
+image. In the container, `supervisor` starts the command. The two talk over a `channel`. The image starts with only
+Python. `checks` runs before each build, and ``install.sh`` adds the parts that a command needs.
 
 The container only provides Linux and the toolchains. Programs are isolated by the usual sandbox inside it.
 """
@@ -9,6 +10,7 @@ The container only provides Linux and the toolchains. Programs are isolated by t
 from __future__ import annotations
 
 import os
+import shutil
 import sys
 
 from halo_forge.errors import UserError, quote
@@ -28,3 +30,7 @@ def is_wanted(option: bool | None, *, needs_linux: bool) -> bool:
     if option is not None:
         return option
     return setting != "0" if setting else needs_linux and not sys.platform.startswith("linux")
+
+
+def has_engine() -> bool:
+    return any(map(shutil.which, ENGINES))

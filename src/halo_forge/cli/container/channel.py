@@ -21,6 +21,7 @@ from halo_forge._util.threads import start_daemon
 CHUNK_BYTES = 2**16
 _HEADER = struct.Struct("!BII")  # the kind, the number, and the length of the data
 _BACKLOG = 2048
+_CONNECT_TIMEOUT_S = 0.5
 
 
 class Kind(IntEnum):
@@ -32,6 +33,7 @@ class Kind(IntEnum):
     LISTEN = auto()  # the port of a server on the host
     OUTPUT = auto()  # the descriptor
     EXIT = auto()  # the exit status
+    NEEDS = auto()  # none; the data names the parts that the image lacks, and the container then ends
     CONNECT = auto()  # the connection; the data is the port
     DATA = auto()  # the connection; without data, it is closed
 
@@ -135,3 +137,11 @@ def _deliver(inbox: SimpleQueue[bytes], connection: socket.socket) -> None:
         while data := inbox.get():
             connection.sendall(data)
         connection.shutdown(socket.SHUT_RDWR)
+
+
+def local_address(port: int) -> str | None:
+    """The loopback address at which a server listens on `port`, if one does."""
+    for address in ("127.0.0.1", "::1"):
+        with suppress(OSError), socket.create_connection((address, port), _CONNECT_TIMEOUT_S):
+            return address
+    return None

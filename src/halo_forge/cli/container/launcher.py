@@ -6,15 +6,16 @@ import csv
 import io
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -22,10 +23,12 @@ from typing import Any
 from halo_forge._util.threads import start_daemon
 from halo_forge.cli import discard_output
 from halo_forge.cli.container import is_wanted
-from halo_forge.cli.container.channel import Channel, Kind, listen
+from halo_forge.cli.container.build_settings import certificates
+from halo_forge.cli.container.channel import Channel, Kind, listen, local_address
 from halo_forge.cli.container.image import Image, build, find_image
 from halo_forge.cli.container.sharing import Shared, shared_by
 from halo_forge.cli.container.start import CACHE, Start, User
+from halo_forge.cli.roles import Role
 from halo_forge.errors import Cancelled, HaloForgeError, UserError, convert_errors, last_line, os_errors, quote_path
 from halo_forge.host import HOST_VARIABLE, Host, program, user_shell
 
@@ -46,7 +49,6 @@ _IMAGE_DIRECTORIES = {
     "usr",
     "var",
 }
-_CERTIFICATE_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 _TRACKERS = ("mlflow", "tensorboard", "trackio", "wandb")  # each has an extra of its name
 _POLL_S = 0.5
 _STOPS_BEFORE_KILL = 3  # the command itself gets the first two
@@ -54,28 +56,50 @@ _KILLED_STATUS = 137
 _END_TIMEOUT_S = 30.0
 
 
-def run_in_container(values: Mapping[str, Any], *, output_is_folder: bool = False, needs_torch: bool = False) -> int:
-    """Run the command with the options `values`, and return its exit status."""
+def run_in_container(
+    arguments: Sequence[str], values: Mapping[str, Any], roles: Mapping[str, Role], parts: Sequence[str] | None
+) -> int:
+    """Run the command line `arguments`, whose options have `values`, and return its exit status.
+
+    `parts` are those of the image that the command always needs; ``None`` if it only inspects the image.
+    """
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, signal.default_int_handler)  # so that temporary files are removed
-    shared = shared_by(values, output_is_folder=output_is_folder)
+    shared = shared_by(values, roles)
     host = host_for(shared)
-    image = find_image(_packages(shared, needs_torch=needs_torch))
-    if needs_torch or shared.local_models:
+    image = find_image().with_parts([*(parts or ()), *_certain_parts(shared)])
+    if "train" in (parts or ()) or shared.local_models:
         _note(
             "note: in the container, models and training use only the CPU; a model in Ollama or LM Studio has the GPU"
         )
-    if not image.is_built:
-        build(image)
 
-    with ExitStack() as stack:
-        _make_folders(shared, stack)
-        start = _start(shared, host)
-        listener = stack.enter_context(_listener_for_serve(values, start)) if "port" in values else None
-        status = _Container(image, shared, host).run(start, listener)
+    status = None
+    while status is None:
+        image = image if image.is_built else _check_and_build(image, shared, values)
+        host = replace(host, parts=None if parts is None else image.parts)
+        container = _Container(image, shared, host)
+        with ExitStack() as stack:
+            _make_folders(shared, stack)
+            start = _start(arguments, shared, host)
+            listener = stack.enter_context(_listener_for_serve(values, start)) if "port" in values else None
+            status = container.run(start, listener)
+            if status is None and listener is not None:
+                with suppress(OSError):  # a thread that waits in `accept` would keep the port
+                    listener.shutdown(socket.SHUT_RDWR)
+        image = image.with_parts(container.missing_parts)
+
     if status == _KILLED_STATUS:
         _note("note: the command was killed; if the container lacked memory, give it more in the engine's settings")
     return status
+
+
+def _check_and_build(image: Image, shared: Shared, values: Mapping[str, Any]) -> Image:
+    from halo_forge.cli.container.checks import check_names  # slow to import, and an ordinary start builds nothing
+
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)  # an earlier container has set its own
+    check_names(shared, engine=values.get("engine"), has_plugins=image.may_have_plugins)
+    return build(image)
 
 
 def host_for(shared: Shared) -> Host:
@@ -113,11 +137,11 @@ def _mount(*fields: str) -> list[str]:
     return ["--mount", text.getvalue()]
 
 
-def _packages(shared: Shared, *, needs_torch: bool) -> Iterator[str]:
-    """The extras that the command is certain to need. For any other, the command says how to add it."""
-    if needs_torch or any(os.path.isdir(model) or model.endswith("_final") for model in shared.local_models):
-        yield "halo-forge[train]"
-    yield from (f"halo-forge[{tracker}]" for tracker in _TRACKERS if tracker in shared.trackers)
+def _certain_parts(shared: Shared) -> Iterator[str]:
+    """The parts that the options alone show to be needed. The command asks for any other."""
+    if any(os.path.isdir(model) or model.endswith("_final") for model in shared.local_models):
+        yield "train"
+    yield from (tracker for tracker in _TRACKERS if tracker in shared.trackers)
 
 
 def _make_folders(shared: Shared, stack: ExitStack) -> None:
@@ -135,7 +159,7 @@ def _make_folders(shared: Shared, stack: ExitStack) -> None:
                 stack.callback(remove_if_empty, folder)
 
 
-def _start(shared: Shared, host: Host) -> Start:
+def _start(arguments: Sequence[str], shared: Shared, host: Host) -> Start:
     home = os.path.abspath(os.path.expanduser("~"))
     zone = datetime.now().astimezone().strftime("%z")
     variables = {
@@ -144,6 +168,11 @@ def _start(shared: Shared, host: Host) -> Start:
         "USER": "halo-forge",  # the image has no account for the user's id
         "TZ": f"<{zone}>{'-' if zone[0] == '+' else '+'}{zone[1:3]}:{zone[3:5]}",  # POSIX counts westwards
         "HALO_FORGE_SANDBOX": os.environ.get("HALO_FORGE_SANDBOX") or "confined",
+        "GOMODCACHE": f"{CACHE}/go-modules",
+        "CARGO_HOME": f"{CACHE}/cargo",
+        "npm_config_cache": f"{CACHE}/npm",  # HOME may be a mount
+        "npm_config_store_dir": f"{CACHE}/pnpm",
+        **_safe_directories(shared, host),
     }
     if "HF_TOKEN" not in os.environ:
         with suppress(OSError, ValueError):  # `hf auth login` stores it in a file
@@ -154,9 +183,9 @@ def _start(shared: Shared, host: Host) -> Start:
     os.umask(umask := os.umask(0))
     terminals = _terminals()
     return Start(
-        arguments=[argument for argument in sys.argv[1:] if argument != "--container"],
+        arguments=[argument for argument in arguments if argument != "--container"],
         variables=variables,
-        certificates=dict(_certificates()),
+        certificates=dict(certificates()),
         mounts={path: host.mount_point(path) for path in shared.paths},
         user=_linux_user(),
         umask=umask or 0o022,  # Windows has none
@@ -168,16 +197,26 @@ def _start(shared: Shared, host: Host) -> Start:
     )
 
 
+def _safe_directories(shared: Shared, host: Host) -> dict[str, str]:
+    """Variables that make git accept a repository that the user's git accepts. A mount may show another owner."""
+    folders = []
+    for path in (value for role, value in shared.named if role is Role.REPOSITORY):
+        with suppress(OSError, subprocess.CalledProcessError):
+            top = subprocess.check_output(["git", "-C", path, "rev-parse", "--show-cdup"], stderr=subprocess.DEVNULL)
+            for name in (os.path.abspath(path), os.path.realpath(path)):
+                point = host.mount_point(os.path.join(name, top.decode().strip()))
+                folders += [point, f"{point}/*"]  # with its submodules
+
+    variables = {"GIT_CONFIG_COUNT": str(len(folders))}
+    for number, folder in enumerate(folders):
+        variables |= {f"GIT_CONFIG_KEY_{number}": "safe.directory", f"GIT_CONFIG_VALUE_{number}": folder}
+    return variables
+
+
 def _linux_user() -> User | None:
     if not sys.platform.startswith("linux"):
         return None
     return User(uid=os.getuid(), gid=os.getgid(), groups=os.getgroups(), owner=os.stat(".").st_uid)
-
-
-def _certificates() -> Iterator[tuple[str, str]]:
-    for name in _CERTIFICATE_VARIABLES:
-        with suppress(KeyError, OSError):
-            yield name, Path(os.environ[name]).read_text(encoding="ascii", errors="ignore")
 
 
 def _terminals() -> list[int]:
@@ -216,11 +255,13 @@ class _Container:
         self._name = f"halo-forge-{os.urandom(6).hex()}"
         self._command = [image.engine, "run", "--name", self._name, *run_options(shared, host), image.tag]
         self._command += ["python", "-I", "-m", "halo_forge.cli.container.supervisor"]
+        self.missing_parts: list[str] = []
         self._stops = 0
         self._status: int | None = None
         self._write_error: OSError | None = None
 
-    def run(self, start: Start, listener: socket.socket | None) -> int:
+    def run(self, start: Start, listener: socket.socket | None) -> int | None:
+        """The exit status; ``None`` if the command has to start again in an image with `missing_parts`."""
         # The terminal's Ctrl-C must not reach the engine, which has to carry the command's last output.
         apart: dict[str, Any] = {"start_new_session": True}
         if sys.platform == "win32":
@@ -243,6 +284,8 @@ class _Container:
             return self._status
         if self._stops:
             raise Cancelled("stopped")
+        if self.missing_parts:
+            return None
         why = last_line(complaint) or f"exit status {engine.returncode}"
         raise HaloForgeError(f"{self._image.engine_name} has ended before the command ({why}); finished work is kept")
 
@@ -270,6 +313,9 @@ class _Container:
         for kind, number, data in channel.messages():
             if kind == Kind.OUTPUT:
                 self._print(number, data)
+            elif kind == Kind.NEEDS:
+                self.missing_parts = re.findall(r"[a-z][a-z-]*", data.decode())
+                break
             elif kind == Kind.EXIT:
                 self._status = number
                 break
@@ -288,7 +334,7 @@ class _Container:
 
     def _end(self, engine: subprocess.Popen[bytes]) -> None:
         with suppress(subprocess.TimeoutExpired):
-            if self._status is None:
+            if self._status is None and not self.missing_parts:
                 remove = [self._image.engine, "rm", "--force", self._name]
                 subprocess.run(remove, capture_output=True, timeout=_END_TIMEOUT_S)
             engine.wait(_END_TIMEOUT_S)
@@ -297,11 +343,9 @@ class _Container:
 
 def _find_server(channel: Channel, port: int) -> bool:
     """Open the channel to a local server, if it listens. Until then, the command's connections are refused."""
-    for address in ("127.0.0.1", "::1"):
-        with suppress(OSError), socket.create_connection((address, port), _POLL_S):
-            channel.servers[port] = address
-            return True
-    return False
+    if (address := local_address(port)) is not None:
+        channel.servers[port] = address
+    return address is not None
 
 
 def _await_server(channel: Channel, port: int) -> None:

@@ -7,38 +7,17 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
-from fnmatch import fnmatchcase
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halo_forge._util.loader_names import is_loader, without_function
+from halo_forge.cli.roles import Role
+from halo_forge.cli.variables import Entry, variables_set
 from halo_forge.errors import UserError, os_errors, quote_path
 from halo_forge.host import PATH_MARKS
 from halo_forge.models.remote.services import named_service, provider_at
 
-MODEL_OPTIONS = frozenset({"model", "models", "teacher", "base", "describe"})
-OUTPUT_OPTIONS = frozenset({"output", "html", "nemo_gym"})
-INPUT_OPTIONS = MODEL_OPTIONS | {
-    *("prompts", "benchmarks", "problem_set", "few_shot", "data", "train_prompts", "also_test", "check"),
-    *("file", "config", "only", "train_only", "agent_config", "agent_program", "python", "cluster"),
-    *("samples_file", "results", "result", "sources", "folder", "repository", "gguf", "imatrix", "llama_cpp"),
-}
-"""With `OUTPUT_OPTIONS`, the options and the keys of TOML files whose value may be a path."""
-
-_TOML_OPTIONS = ("file", "config")
-_NESTED_OPTIONS = ("engine_option", "teacher_option")  # KEY=VALUE
-_PASSED_VARIABLES = (
-    *("HALO_FORGE_*", "OPENAI_API_KEY", "OPENAI_BASE_URL", "OLLAMA_CONTEXT_LENGTH", "OLLAMA_NUM_PARALLEL"),
-    *("HF_TOKEN", "HF_ENDPOINT", "HF_HUB_OFFLINE", "HF_HUB_DISABLE_*", "HF_HUB_*_TIMEOUT"),
-    *("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY", "TERM", "COLORTERM", "NO_COLOR", "FORCE_COLOR", "COLUMNS"),
-)
-_PATH_VARIABLES = {
-    "HALO_FORGE_BWRAP",
-    "HALO_FORGE_PYTHON",
-    "HALO_FORGE_REPOS",
-    "HALO_FORGE_SOURCES",
-    "HALO_FORGE_TESTLIB",
-}
+_SUITE_ROLES = {"models": Role.MODEL, "model": Role.MODEL, "benchmarks": Role.SET, "prompts": Role.SET}  # in its file
 _LOCAL_SERVER = re.compile(
     r"(?:^|(?P<scheme>\w+)://(?:[^/\s]*@)?)(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\])(?::(?P<port>\d{1,5}))?(?![\w.:-])",
     re.IGNORECASE,
@@ -58,6 +37,8 @@ class Shared:
         variables: the names of environment variables.
         local_models: the models that are not behind a server.
         trackers: the values of ``--track``.
+        named: the values that `checks` can test on the host, each with its role.
+        has_headers: whether a server gets headers of the user, which may replace its key.
     """
 
     paths: dict[str, bool] = field(default_factory=dict)
@@ -65,23 +46,29 @@ class Shared:
     variables: set[str] = field(default_factory=set)
     local_models: list[str] = field(default_factory=list)
     trackers: set[str] = field(default_factory=set)
+    named: list[tuple[Role, str]] = field(default_factory=list)
+    has_headers: bool = False
 
 
-def shared_by(values: Mapping[str, object], *, output_is_folder: bool) -> Shared:
+def shared_by(values: Mapping[str, object], roles: Mapping[str, Role]) -> Shared:
     """What a command with these options needs."""
     with os_errors(UserError, "cannot use the working directory"):
-        finder = _Finder(Shared({os.getcwd(): True}), output_is_folder)
+        finder = _Finder(Shared({os.getcwd(): True}), roles)
     finder.add_table(values)
+    for folder in ("results", "models") if "output" in values and not values["output"] else ():
+        if os.path.isdir(folder):  # the default output is in one of these, which may be a link
+            finder.add_path(_plain(folder), is_writable=True)
     if values.get("results_jsonl") and (samples := values.get("samples_file")):  # it is written beside the samples
         finder.add_path(Path(str(samples)).absolute().parent, is_writable=True)
 
     shared = finder.shared
-    patterns = [*_PASSED_VARIABLES, *(f"{tracker.upper()}_*" for tracker in shared.trackers)]
-    shared.variables |= {name for name in os.environ if any(fnmatchcase(name.upper(), one) for one in patterns)}
-    for name in shared.variables - _PATH_VARIABLES:
+    prefixes = tuple(f"{tracker.upper()}_" for tracker in shared.trackers)
+    shared.variables |= {name for name in os.environ if name.upper().startswith(prefixes)}
+    shared.variables.update(variables_set(Entry.PASSED, Entry.NETWORK))
+    for name in shared.variables:
         if name.upper() != "NO_PROXY":
             finder.add_servers(os.environ.get(name, ""))
-    shared.variables = {name for name in shared.variables - _PATH_VARIABLES if name in os.environ}
+    shared.variables = {name for name in shared.variables if name in os.environ}
 
     shared.paths = {
         path: is_writable
@@ -94,51 +81,62 @@ def shared_by(values: Mapping[str, object], *, output_is_folder: bool) -> Shared
 @dataclass(slots=True)
 class _Finder:
     shared: Shared
-    output_is_folder: bool
+    roles: Mapping[str, Role]
     folder: str = ""  # of the TOML file that is being read, where its inputs are looked up first
     names_served_models: bool = False  # with --engine openai
 
     def add_table(self, table: Mapping[str, object], section: str = "") -> None:
         names_served_models = self.names_served_models or table.get("engine") == "openai"
-        finder = _Finder(self.shared, self.output_is_folder, self.folder, names_served_models)
+        finder = replace(self, names_served_models=names_served_models)
         for key, value in table.items():
             for item in value if isinstance(value, list | tuple) else [value]:
                 name = section or key.replace("-", "_")
+                role = self.roles.get(name, Role.TEXT)
                 if isinstance(item, Mapping):
-                    has_free_keys = name in ("header", "engine_option", "models", "benchmarks") and item is value
+                    has_free_keys = item is value and (
+                        role in (Role.HEADER, Role.SETTING) or name in ("models", "benchmarks")
+                    )
                     finder.add_table(item, name if has_free_keys and not section else "")
                 elif isinstance(item, str) and item and "\0" not in item:
-                    finder._add_option(name, item)
+                    finder._add_option(role, item)
 
-    def _add_option(self, name: str, value: str) -> None:
-        if name in OUTPUT_OPTIONS and value != "-":
+    def _add_option(self, role: Role, value: str) -> None:
+        if role is Role.TEXT or value == "-":
+            return
+
+        if role in (Role.OUTPUT_FILE, Role.OUTPUT_FOLDER):
             path = _plain(os.path.expanduser(value))
-            is_folder = name == "nemo_gym" or (name == "output" and self.output_is_folder) or value[-1] in "/\\"
+            is_folder = role is Role.OUTPUT_FOLDER or value[-1] in "/\\"
             self.add_path(path if is_folder else path.parent, is_writable=True)
-        elif name in INPUT_OPTIONS:
-            self._add_input(name, value)
-        elif name in _NESTED_OPTIONS:
+        elif role is Role.VERIFIER:
+            self.shared.named.append((role, value))
+        elif role is Role.SETTING:
             key, _, rest = value.partition("=")
-            self._add_option("header" if key == "header" else "data", rest or value)
-        elif name == "compile_flags":
+            self._add_option(Role.HEADER if key == "header" else Role.PATH, rest or value)
+        elif role is Role.FLAGS:
             with suppress(ValueError):  # the command says what is wrong with the quotes
                 for word in filter(None, (re.sub("^-(I|L|isystem)", "", word) for word in shlex.split(value))):
                     if os.path.exists(word) and not word.startswith("/usr/"):  # the image has its own
                         self.add_path(_plain(word), is_writable=False)
-        elif name == "header":
+        elif role is Role.HEADER:
+            self.shared.has_headers = True
             self.shared.variables.update(re.findall(r"\$\{?(\w+)", value))
-        elif name == "env":
+        elif role is Role.VARIABLE:
             self.shared.variables.add(value)
-        elif name == "track":
+        elif role is Role.TRACKER:
             self.shared.trackers.update(re.findall(r"\w+", value))
+        else:
+            self._add_input(role, value)
 
-    def _add_input(self, name: str, value: str) -> None:
+    def _add_input(self, role: Role, value: str) -> None:
+        if not self.folder:  # the command line may override what a file says
+            self.shared.named.append((role, value))
         self.add_servers(value)
-        if name in MODEL_OPTIONS and (service := named_service(value)) is not None:
+        if role is Role.MODEL and (service := named_service(value)) is not None:
             self.shared.variables.update(service.key_variables, [service.root_variable])
             self.add_servers(service.url(os.environ))
             return
-        if "://" in value or (name in MODEL_OPTIONS and self.names_served_models):
+        if "://" in value or (role is Role.MODEL and self.names_served_models):
             return
 
         mark = next(mark for mark in PATH_MARKS if value.startswith(mark))
@@ -146,7 +144,7 @@ class _Finder:
         beside = os.path.join(self.folder, typed)
         path = _plain(beside if os.path.exists(beside) else typed)
         is_result = os.path.exists(f"{str(path).removesuffix('.json')}.run.json")
-        if name in MODEL_OPTIONS and not mark and not value.endswith(".json"):
+        if role is Role.MODEL and not mark and not value.endswith(".json"):
             self.shared.local_models.append(value)
             for part in _files_of_model(path):
                 self.add_path(part, is_writable=part.is_dir())
@@ -160,15 +158,14 @@ class _Finder:
         with suppress(OSError, UserError):  # the command says what is wrong with the file
             if mark == "@":
                 self.add_servers(path.read_text(errors="replace").replace("\0", ""))  # PowerShell saves UTF-16
-            elif name in _TOML_OPTIONS and not self.folder:
+            elif role is Role.TOML and not self.folder:
                 self._add_toml(path)
 
     def _add_toml(self, path: Path) -> None:
         from halo_forge._util.files import read_toml
 
         table = read_toml(str(path), manual="")
-        is_suite = "models" in table
-        _Finder(self.shared, self.output_is_folder or is_suite, str(path.parent)).add_table(table)
+        _Finder(self.shared, {**_SUITE_ROLES, **self.roles}, str(path.parent)).add_table(table)
 
     def add_path(self, path: Path, *, is_writable: bool) -> None:
         paths = self.shared.paths

@@ -16,6 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.image_parts import REQUESTS
 from halo_forge._util.threads import start_daemon
 from halo_forge.cli import STOPPED
 from halo_forge.cli.container.channel import CHUNK_BYTES, Channel, Kind, Message, listen
@@ -31,6 +32,7 @@ def main() -> None:
     start: Start = json.loads(next(messages).data)
     user = _user_for_files(start["user"])
     _arrange_files(start, user)
+    start_daemon("container", _pass_on_request, channel)
     supervise(start, user, channel, messages)
     os._exit(0)  # a thread still reads standard input, which an orderly exit would wait for
 
@@ -68,6 +70,17 @@ def _arrange_files(start: Start, user: User | None) -> None:
     # The kernel counts a user id's processes across containers, so all of ours take their ids from one pool.
     Path(CACHE, "run").mkdir(exist_ok=True)
     os.symlink(Path(CACHE, "run"), "/run/halo-forge")
+
+    os.mkfifo(REQUESTS, 0o600)
+    if user is not None:
+        os.chown(REQUESTS, user["uid"], user["gid"])
+
+
+def _pass_on_request(channel: Channel) -> None:
+    """If the command asks for a part of the image, tell the launcher, and end the container."""
+    channel.send(Kind.NEEDS, data=Path(REQUESTS).read_bytes())
+    channel.close()
+    os._exit(0)
 
 
 def supervise(start: Start, user: User | None, channel: Channel, messages: Iterator[Message]) -> None:
