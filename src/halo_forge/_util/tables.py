@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, BinaryIO
 
+from halo_forge._util.image_parts import require_parts
 from halo_forge._util.records import Record, Source
 from halo_forge.errors import first_line, pip_install
 
@@ -19,6 +20,7 @@ def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
         import pyarrow
         from pyarrow import ipc, parquet
     except ImportError:
+        require_parts("parquet")
         what = "a Parquet or Arrow file, and pyarrow is missing; run"
         raise source.invalid(f"{what}: {pip_install('halo-forge[parquet]')}") from None
     magic = file.read(len(_ARROW))  # the longest of `MAGIC`

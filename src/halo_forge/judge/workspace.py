@@ -10,6 +10,7 @@ from halo_forge.errors import require_linux, reword_options_in_errors
 from halo_forge.sandbox import workspace
 from halo_forge.sandbox.workspace import File, arguments
 from halo_forge.sandbox.workspace.arguments import PathName, Paths
+from halo_forge.tasks.dependencies.python.environment import named_environment
 
 
 class Workspace(workspace.Workspace):
@@ -36,7 +37,7 @@ class Workspace(workspace.Workspace):
 
         path = None if python is None else arguments.path_name("python", python)
         with reword_options_in_errors({"python": "python"}):
-            interpreter = own_interpreter() if path is None else find_interpreter(path)
+            interpreter = own_interpreter() if path is None else find_interpreter(named_environment(path))
         links = dict.fromkeys(("python", "python3"), interpreter.executable) if python is None else {}
         super().__init__(
             files,

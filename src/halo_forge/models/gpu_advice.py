@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
+from halo_forge._util.image_parts import require_parts
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, pip_command, pip_install
 from halo_forge.host import container_host
@@ -42,6 +43,7 @@ def require_training_packages(packages: Iterable[str], message_start: str) -> No
     The message begins with `message_start`, such as ``training needs``.
     """
     if names := not_installed(packages):
+        require_parts("train")
         raise ModelError(f"{message_start} {', '.join(names)}; run: {install_extra('train', machine_gpu())}")
 
 

@@ -20,8 +20,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from halo_forge import _compat
+from halo_forge._util.image_parts import require_parts
 from halo_forge._util.verbose import show_once
 from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
+from halo_forge.host import container_host, own_command
 from halo_forge.models import hub
 from halo_forge.models.base import (
     GGUF_ENGINES,
@@ -298,6 +300,8 @@ def check_request(request: EngineRequest) -> None:
         request.settings.check_backend(BACKENDS[source.engine], f"engine {source.engine}")
     if source.engine in _CHECKPOINT_ENGINES:
         _require_engine(source)
+    if source.engine == "llamacpp":
+        require_parts("llamacpp")
 
 
 def _is_only_a_dtype(options: Mapping[str, str]) -> bool:
@@ -314,6 +318,10 @@ def _require_engine(source: ModelSource) -> None:
             missing_directory = f"there is no model directory '{source.hub_id}'"
             parts = (missing_directory, spelling_advice(source.hub_id), "a hub's model of that name")
             model = "; ".join(filter(None, parts))
+        if engine != "vllm" and container_host() is not None:  # vLLM on a CPU needs a build of its own
+            if source.hub_id is not None:
+                hub.missing_bytes(source.hub_id)  # so that a mistyped name is reported before the build
+            require_parts("openvino" if engine == "openvino" else "train")
         raise ModelError(
             f"{model} needs engine {engine}, and {' and '.join(missing)} cannot be imported; "
             f"to install it: {install_extra(engine, machine_gpu())}"
@@ -328,7 +336,7 @@ def open_engine(request: EngineRequest) -> Engine | Sampler:
     source = request.source
     if (source.built_in or source.hub_gguf) and source.path is None:
         name = source.hub_gguf or source.name
-        raise ModelError(f"model {name} has not been fetched; run: halo-forge models pull {name}")
+        raise ModelError(f"model {name} has not been fetched; run: {own_command()} models pull {name}")
     check_request(request)
     if source.engine not in ENGINES:
         (entry_point,) = entry_points(group=ENTRY_POINTS, name=source.engine)

@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from halo_forge.errors import ModelError
+from halo_forge.host import own_command
 from halo_forge.models import hub
 from halo_forge.models.cards import card_count
 from halo_forge.models.directories import Checkpoint
@@ -59,4 +60,4 @@ def check_before_download(hub_id: str | None, shortage: Callable[[Path, int, Mac
         except ModelError:  # the run itself reports that, with the model's real path
             return
     if reason is not None:
-        raise ModelError(f"{reason}; to try it anyway, first run `halo-forge models pull {hub_id}`")
+        raise ModelError(f"{reason}; to try it anyway, first run `{own_command()} models pull {hub_id}`")

@@ -13,6 +13,7 @@ from pathlib import Path
 from halo_forge._util.files import Source, open_file, read_text
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, ProblemFileError, UserError, pluralise
+from halo_forge.host import own_command
 from halo_forge.models import hub
 from halo_forge.models.base import Engine, FewShot, GrowsContext, Sampler, capabilities
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
@@ -67,7 +68,9 @@ def preview_problems(spec: RunSpec, *, needs_real_ones: bool = False) -> ChosenP
         return chosen
     if (download.size_bytes or 0) > _MAX_PREVIEW_BYTES:
         size = f"{download.what} ({format_bytes(download.size_bytes or 0)})"
-        raise UserError(f"this dry run needs {size}; fetch that with halo-forge data prepare, or leave --dry-run out")
+        raise UserError(
+            f"this dry run needs {size}; fetch that with {own_command()} data prepare, or leave --dry-run out"
+        )
     return choose_problems(spec)
 
 

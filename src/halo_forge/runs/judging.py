@@ -31,6 +31,7 @@ from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.store.ownership import read_document
 from halo_forge.store.record import ClusterRecord, RunRecord, SandboxRecord
 from halo_forge.tasks.function.origins import environment_of
+from halo_forge.tasks.image_needs import require_tools
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, Sample, TestStyle, Turn, Verdict
@@ -217,6 +218,7 @@ def open_judging(
         listener(Note(f"note: judging in {environment}, with which the set was made; --python names another"))
     if settings.verifier == AUTO:
         problems = mark_unjudgeable(problems, _in_unknown_languages(problems))
+    require_tools(problems.problems, settings.verifier)
     if problems.reading is not None and not isinstance(settings, PhaseSpec):
         for line in problems.reading.lines(problems.name, problems.problems):
             listener(Note(line, kind=NoteKind.READING))

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from halo_forge.errors import UserError, quote_path
-from halo_forge.host import shell_join
+from halo_forge.host import own_command, shell_join
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunStore
@@ -19,7 +19,7 @@ def narrowing_note(spec: RunSpec, store: RunStore) -> Iterator[Note]:
         return
     output, how = str(store.files.result), "repeat the earlier command"
     if options := _options_of_whole_run(spec, store):
-        how = f"run `halo-forge benchmark run {shell_join([*options, '--output', output])}`"
+        how = f"run `{own_command()} benchmark run {shell_join([*options, '--output', output])}`"
     what = f"this narrows the result {quote_path(output)}"
     yield Note(f"note: {what}; to restore it from the stored samples, {how}", kind=NoteKind.PARTIAL_RUN)
 

@@ -20,7 +20,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 
 from halo_forge.errors import StoreError, WriteFailed
-from halo_forge.store.heartbeat import is_beating
+from halo_forge.store.heartbeat import beats_elsewhere, is_beating
 from halo_forge.types import Feedback
 from halo_forge.types.verdict import MAX_TRIES
 
@@ -134,9 +134,12 @@ def lock(path: Path) -> int:
             unless_locked.callback(os.close, fd)
             try:
                 fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                is_taken = beats_elsewhere(path)
             except BlockingIOError:
+                is_taken = True
+            if is_taken:
                 advice = "wait for it or choose another --output"
-                raise StoreError(f"another process is writing the run of {path}; {advice}") from None
+                raise StoreError(f"another process is writing the run of {path}; {advice}")
             # If the file was replaced between opening and locking, this lock protects nothing, so we try again.
             with suppress(FileNotFoundError):
                 if os.path.samestat(os.fstat(fd), path.stat()):

@@ -39,5 +39,20 @@ def is_beating(lock: Path) -> bool:
     return False
 
 
+def beats_elsewhere(lock: Path) -> bool:
+    """Whether another container has the run. ``flock`` can't tell that on Docker Desktop's mounts.
+
+    A killed run leaves its file behind, so this waits for the next beat.
+    """
+    if (host := container_host()) is None or host.platform == "linux" or not is_beating(lock):
+        return False
+
+    with suppress(OSError):
+        before = _file(lock).stat().st_mtime_ns
+        time.sleep(1.5 * _EVERY_S)
+        return _file(lock).stat().st_mtime_ns != before
+    return False
+
+
 def _file(lock: Path) -> Path:
     return lock.with_name(f".{lock.name}.heartbeat")

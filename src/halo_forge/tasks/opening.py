@@ -8,6 +8,7 @@ from halo_forge._util.closing import Closeable, on_failure
 from halo_forge.sandbox.base import named_tier
 from halo_forge.sandbox.environment import raise_open_files
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox
+from halo_forge.tasks.dependencies.python.environment import named_environment
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Language
 from halo_forge.verifiers.base import JudgeContext
@@ -58,7 +59,7 @@ def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> Op
         UserError: the Python environment, the sandbox or the verifier does not exist or does not work.
     """
     raise_open_files()
-    python = None if config.python is None else find_interpreter(config.python)
+    python = None if config.python is None else find_interpreter(named_environment(config.python))
     sandbox = open_sandbox(unsafe=config.unsafe, tier=named_tier(config.sandbox), cancel=cancel)
     with on_failure(sandbox.close):
         flags = None if config.compile_flags is None else tuple(config.compile_flags)

@@ -7,6 +7,7 @@ import shutil
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
+from halo_forge._util.image_parts import require_parts
 from halo_forge.errors import JudgeError, SandboxError, Shortage, ToolchainError, convert_errors
 from halo_forge.sandbox.environment import MEBIBYTE, PATH, judge_errors
 from halo_forge.sandbox.workspace import Workspace
@@ -74,6 +75,7 @@ class AgentWorkspaces:
 
     def __init__(self, tasks: Tasks, check: Callable[[Problem], None] | None = None) -> None:
         """`check` replaces `Task.check` before a workspace is opened. Raises `ToolchainError` if git is missing."""
+        require_parts("git")
         if shutil.which("git", path=PATH) is None:
             raise ToolchainError("an agent needs git, and the system has none; install it (Debian: apt install git)")
         self._tasks = tasks

@@ -13,6 +13,7 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 
 from halo_forge.errors import TrainingError, UserError, convert_errors, last_line
+from halo_forge.host import log_folder
 from halo_forge.models.cards import card_count, chosen_count
 from halo_forge.models.directories import weight_bytes
 from halo_forge.store import files
@@ -67,7 +68,10 @@ def _with_kept_log(message: str, log: Path) -> str:
     content = log.read_bytes()
     message = message.replace(f"see {log}", last_line(content) or "it printed nothing")
     if content:
-        with suppress(OSError), NamedTemporaryFile(prefix="halo-forge-trial-", suffix=".log", delete=False) as copy:
+        with (
+            suppress(OSError),
+            NamedTemporaryFile(prefix="halo-forge-trial-", suffix=".log", dir=log_folder(), delete=False) as copy,
+        ):
             copy.write(content)
             return f"{message} (log: {copy.name})"
     return message

@@ -20,6 +20,7 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
+from halo_forge._util.image_parts import parts_with, require_parts
 from halo_forge._util.verbose import show_once
 from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.answers.requested_part import has_loose_methods, needs_no_main
@@ -125,6 +126,7 @@ class CompiledVerifier:
     def prepare(self, languages: frozenset[Language]) -> dict[str, str]:
         versions: dict[str, str] = {}
         for language in sorted(languages & self.languages):
+            require_parts(*parts_with(tool.name for tool in self.specs[language].tools))
             spec = self.specs[language].installed()
             spec = spec.configured(self.context.flags(spec.flags))
             toolchain = self.toolchains[language] = self._with_warm_files(Toolchain.find(spec))

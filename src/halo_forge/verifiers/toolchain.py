@@ -16,8 +16,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from halo_forge._util.image_parts import parts_with
 from halo_forge.answers.braces import Lexer
 from halo_forge.errors import ToolchainError
+from halo_forge.host import container_host
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import PATH
 from halo_forge.types import Execution, Language, Problem
@@ -270,6 +272,8 @@ def _directories(spec: CompiledLanguage, tools: Iterable[Path]) -> Iterator[Path
 def find_tool(tool: Tool) -> Path:
     """The path of a tool, which is also valid in the sandbox."""
     found = shutil.which(tool.name)
+    if found is None and container_host() is not None and parts_with([tool.name]):
+        raise ToolchainError("a language is added to the image by the first command that needs it")
     if found is None:
         raise ToolchainError(f"{tool.name} is not installed; install it ({tool.install})", suggests_verifier=True)
     link = Path(os.path.abspath(found))

@@ -17,10 +17,13 @@ from pathlib import Path
 
 import pytest
 
+from halo_forge.cli.commands.benchmark import RunOptions
 from halo_forge.cli.container.channel import Channel, listen
+from halo_forge.cli.container.checks import check_names
 from halo_forge.cli.container.image import write_context
 from halo_forge.cli.container.launcher import host_for, run_options
 from halo_forge.cli.container.sharing import shared_by
+from halo_forge.cli.roles import roles_of
 
 STORED = Path(__file__).parents[2] / "golden" / "earlier"
 HALO_FORGE = (sys.executable, "-m", "halo_forge")
@@ -113,7 +116,7 @@ def test_the_container_gets_the_named_paths_and_finds_them_as_they_were_typed(wo
     problems, output = work.parent / "a, b" / "set.jsonl", work.parent / "out" / "r.json"
     problems.parent.mkdir()
     problems.touch()
-    shared = shared_by({"prompts": str(problems), "output": str(output), "only": OLD}, output_is_folder=False)
+    shared = shared_by({"prompts": str(problems), "output": str(output), "only": OLD}, roles_of(RunOptions))
     host = host_for(shared)
     options = run_options(shared, host)
 
@@ -128,6 +131,17 @@ def test_the_container_gets_the_named_paths_and_finds_them_as_they_were_typed(wo
     assert options[options.index("--workdir") + 1] == f"{top}/my work"
     assert [host.inside(str(path)) for path in (output, OLD)] == [f"{top}/out/r.json", "my résultats/a877dbe6.json"]
     assert host.outside(f"wrote {top}/out/r.json") == f"wrote {output}"
+
+
+@pytest.mark.parametrize(
+    ("option", "value"),
+    [("prompts", "humanevl"), ("prompts", "load.py"), ("verifier", "gccc"), ("only", "ids.txt"), ("model", "a.gguf")],
+)
+def test_a_wrong_name_is_found_without_the_image(option: str, value: str) -> None:
+    right = {"prompts": "owner/set", "model": "smollm2-135m", "verifier": "gcc"}
+    check_names(shared_by(right, roles_of(RunOptions)), engine=None, has_plugins=False)
+    with pytest.raises(hf.UserError, match=value):
+        check_names(shared_by(right | {option: value}, roles_of(RunOptions)), engine=None, has_plugins=False)
 
 
 def test_the_image_is_built_from_the_installed_package() -> None:

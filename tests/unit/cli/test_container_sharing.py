@@ -11,13 +11,16 @@ import pytest
 
 from halo_forge import errors, host
 from halo_forge.cli.app import _COMMANDS
+from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions, SuiteOptions
 from halo_forge.cli.container.image import find_image
 from halo_forge.cli.container.launcher import host_for, run_options
-from halo_forge.cli.container.sharing import INPUT_OPTIONS, OUTPUT_OPTIONS, Shared, shared_by
+from halo_forge.cli.container.sharing import Shared, shared_by
 from halo_forge.cli.options import expand_home
-from halo_forge.errors import UserError
+from halo_forge.cli.roles import Role, roles_of
+from halo_forge.errors import StoreError, UserError
 from halo_forge.host import Host
 from halo_forge.store import heartbeat
+from halo_forge.store.files import lock, unlock
 
 WINDOWS = Host("win32", "cmd", "halo-forge", [r"C:\My Work", r"\\nas\sets"], "/host")
 
@@ -29,7 +32,8 @@ def in_a_subfolder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def shared(**values: object) -> Shared:
-    return shared_by(values, output_is_folder=False)
+    commands = map(roles_of, (RunOptions, ScoreOptions, MergeOptions, SuiteOptions))
+    return shared_by(values, next(roles for roles in commands if values.keys() - {"results_jsonl"} <= roles.keys()))
 
 
 def other_mounts(found: Shared) -> dict[str, bool]:
@@ -44,18 +48,31 @@ def make(*names: str, text: str = "") -> None:
         path.write_text(text)
 
 
-def test_every_option_with_a_path_is_mounted() -> None:
-    commands = (command for group in _COMMANDS.values() for command in group.values() if not command.is_native)
-    with_path = {
-        name
-        for command in commands
-        for name, hint in get_type_hints(
-            resolve_name(f"halo_forge.cli.commands.{command.options}"), include_extras=True
-        ).items()
-        if any(getattr(option, "parser", None) is expand_home for option in getattr(hint, "__metadata__", ()))
-    }
-    assert "prompts" in with_path
-    assert with_path <= INPUT_OPTIONS | OUTPUT_OPTIONS
+def test_every_option_with_text_declares_how_it_enters_the_container() -> None:
+    for command in (command for group in _COMMANDS.values() for command in group.values() if not command.is_native):
+        options = resolve_name(f"halo_forge.cli.commands.{command.options}")
+        roles = roles_of(options)
+        for name, hint in get_type_hints(options, include_extras=True).items():
+            if hasattr(hint, "__metadata__") and hint.__origin__ in (str, str | None, list[str], list[str] | None):
+                assert name in roles, f"declare {name} with text_option or path_option"
+                assert roles[name] is not Role.TEXT or hint.__metadata__[0].parser is not expand_home
+
+
+def test_a_linked_folder_of_results_is_mounted() -> None:
+    make("disk/x")
+    Path("results").symlink_to("../disk")
+    assert other_mounts(shared(output=None)) == {"disk": True}
+
+
+def test_a_heartbeat_keeps_a_second_container_out_until_it_stops(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(heartbeat, "container_host", lambda: WINDOWS)
+    (beat := Path(".r.run.json.heartbeat")).touch()
+    monkeypatch.setattr("time.sleep", lambda _: os.utime(beat, (0, beat.stat().st_mtime + 1)))
+    with pytest.raises(StoreError, match="another process is writing"):
+        lock(Path("r.run.json"))
+
+    monkeypatch.setattr("time.sleep", lambda _: None)
+    unlock(lock(Path("r.run.json")))
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 
 import halo_forge as hf
+from halo_forge.cli.commands.benchmark import RunOptions
 from halo_forge.cli.container.sharing import shared_by
+from halo_forge.cli.roles import roles_of
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.problems.exact import ExactCase, ExactRecord
@@ -123,7 +125,7 @@ def test_the_container_gets_the_folder_of_a_loader(monkeypatch: pytest.MonkeyPat
     file = Path(loader(ROW, name="set/load.py")).absolute()
     Path("work").mkdir()
     monkeypatch.chdir("work")
-    assert shared_by({"prompts": f"{file}:hard"}, output_is_folder=False).paths[str(file.parent)] is False
+    assert shared_by({"prompts": f"{file}:hard"}, roles_of(RunOptions)).paths[str(file.parent)] is False
 
 
 @pytest.mark.parametrize(

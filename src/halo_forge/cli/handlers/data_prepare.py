@@ -21,6 +21,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.tasks.base import NeedsSetUp
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.dependencies.store import Dependency
+from halo_forge.tasks.image_needs import require_tools
 from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.tasks.registry import Tasks
 from halo_forge.tasks.swe_bench import cache as instance_cache
@@ -35,6 +36,7 @@ def prepare_set(options: PrepareOptions) -> int:
         loaded_set = load_chosen(options)
     if options.shard is not None:
         loaded_set = loaded_set.shard(*Shard.parse(options.shard))
+    require_tools(loaded_set.problems, settings.verifier)
     with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as local_judge:
         if options.fresh:
             local_judge.tasks.ignore_stored_checks()

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from importlib.metadata import PackageNotFoundError, version
 
 from halo_forge.errors import EngineUnfit, first_line, pip_install
+from halo_forge.host import container_host
 from halo_forge.models.gpu import MachineGpu, TorchStatus, Vendor, machine_gpu, try_torch_in_child
 from halo_forge.models.gpu_advice import MANUAL, install_extra, install_xllamacpp, torch_remedy
 from halo_forge.models.llamacpp import library, program
@@ -57,8 +58,11 @@ def _llama_cpp_lines(gpu: MachineGpu | None) -> Iterator[DoctorLine]:
     try:
         bundled = library.build()
     except ImportError as error:
-        reinstall = pip_install("--force-reinstall", "xllamacpp")
-        yield DoctorLine("engine llamacpp", first_line(error), works=False, fix=reinstall)
+        if container_host() is not None and not_installed(["xllamacpp"]):
+            yield DoctorLine("engine llamacpp", "its first run adds it to the image")
+        else:
+            reinstall = pip_install("--force-reinstall", "xllamacpp")
+            yield DoctorLine("engine llamacpp", first_line(error), works=False, fix=reinstall)
     else:
         either_has_gpu = bundled.gpus or (isinstance(server, Build) and server.gpus)
         fix = install_xllamacpp(gpu) if gpu is not None and not either_has_gpu else None

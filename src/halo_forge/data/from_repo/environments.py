@@ -19,6 +19,8 @@ from typing import NamedTuple
 from platformdirs import user_cache_path, user_config_path
 
 from halo_forge.data.from_repo.history import History
+from halo_forge.host import container_host
+from halo_forge.verifiers.python.interpreter import is_for_another_system
 
 _VENV_NAMES = (".venv", "venv", "env")
 _CONDA_NAME = re.compile(r"^name:\s*[\"']?([\w.-]+)", re.MULTILINE)  # "name: shop" in environment.yml
@@ -100,6 +102,8 @@ def _conda_environments(project: Path) -> Iterator[Path]:
 def _is_local_env(path: Path, root: Path, history: History, marker: str) -> bool:
     """Whether a directory of the repository is an environment of which git tracks nothing, not even a link to it."""
     if not history.tracked or not os.path.exists(path / marker) or not path.is_relative_to(root):
+        return False
+    if (host := container_host()) is not None and is_for_another_system(path / "bin/python", host):
         return False
     name = path.relative_to(root).as_posix().lower()
     names = {name, *(parent.as_posix() for parent in Path(name).parents)}  # a parent may be a tracked link or submodule

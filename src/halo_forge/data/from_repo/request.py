@@ -8,12 +8,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from halo_forge._util.image_parts import require_parts
 from halo_forge.data.from_repo import environments
 from halo_forge.data.from_repo.files import is_secret
 from halo_forge.data.from_repo.history import History
 from halo_forge.data.from_repo.spec import FromRepoSpec
 from halo_forge.errors import UserError, quote_path
+from halo_forge.host import container_host
 from halo_forge.tasks.commit.databases import normalised_urls
+from halo_forge.tasks.dependencies.python.environment import named_environment
 
 _VARIABLE = re.compile(r"[A-Za-z_]\w*", re.ASCII)
 _RESERVED_VARIABLES = frozenset({"PATH", "PWD", "HOME", "TMPDIR", "REPORT", "PREBUILT", "PYTHON", "PYTHONPATH"})
@@ -31,6 +34,7 @@ class SetRequest:
         variables: the values of ``--env``, by name.
         kept: the paths of ``--keep-file``, relative to the repository.
         databases: the URLs of ``--database``, without passwords.
+        node_project: where ``--install`` has put the newest commit's ``node_modules``, in our container.
     """
 
     spec: FromRepoSpec
@@ -43,6 +47,7 @@ class SetRequest:
     variables: dict[str, str] = field(repr=False)
     kept: tuple[str, ...]
     databases: tuple[str, ...]
+    node_project: Path | None = None
 
     @classmethod
     def of(cls, spec: FromRepoSpec) -> SetRequest:
@@ -52,9 +57,11 @@ class SetRequest:
             raise UserError(f"{quote_path(str(spec.repository))} is no directory; name the one in which you run tests")
         if root.is_relative_to(output):
             raise UserError(f"-o {quote_path(str(spec.output))} has the repository in it; name a new directory")
+        require_parts("git")
         history = History(root)
         tests = [_test_path(root, str(path)) for path in spec.tests]
-        python = environments.find_in_repository(root, history) if spec.python is None else spec.python
+        named = None if spec.python is None else named_environment(str(spec.python), with_pytest=True)
+        python = environments.find_in_repository(root, history) if named is None else named
         other_python = environments.find_external(root, history) if python is None else None
         kept = tuple(sorted({_kept_path(root, history, str(path)) for path in spec.keep_file}))
         databases = normalised_urls(spec.database)
@@ -65,12 +72,19 @@ class SetRequest:
         """The repository's path as the user typed it, quoted for a message."""
         return quote_path(str(self.spec.repository))
 
+    def installed_in(self, ecosystem: str) -> Path:
+        """The project's directory in which a package manager has installed."""
+        return self.node_project if ecosystem == "node" and self.node_project else self.root
+
     def required_python(self) -> str:
         """The Python environment. Raises `UserError` if there is none."""
         if self.python is not None:
             return str(self.python)
         if self.other_python is not None:
             return str(self.other_python.path)
+        if container_host() is not None:
+            advice = "add --install for tasks from commits, or give --python a requirements file"
+            raise UserError(f"the container has no Python environment for {self.typed}; {advice}")
         raise UserError(
             f"--python is missing; name or activate an environment in which the tests of {self.typed} pass, and in "
             "which halo-forge is not installed"

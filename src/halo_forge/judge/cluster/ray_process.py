@@ -17,6 +17,7 @@ from typing import Any
 
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import ClusterLost, HostLost, UserError, pip_install, quote
+from halo_forge.host import container_host
 from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
 from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, NodeJob
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
@@ -29,6 +30,8 @@ _END_TIMEOUT_S = 5.0  # shorter than the minute that Ray's client would wait for
 
 def import_ray_nodes() -> ModuleType:
     """Import and return `halo_forge.judge.cluster.ray_nodes`. Raises `UserError` if Ray is not installed."""
+    if container_host() is not None:
+        raise UserError("the container cannot join a Ray cluster; give --cluster the URLs of halo-forge serve")
     os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"  # Ray must not start a cluster by itself; it reads this on import
     try:
         return import_module("halo_forge.judge.cluster.ray_nodes")

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.child import run_child
+from halo_forge._util.image_parts import require_parts
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.gguf import file_size, read_header
@@ -55,6 +56,7 @@ PROBE = (
 
 def gpus() -> list[Gpu]:
     """The GPUs that the installed build of xllamacpp finds. It puts a model on them by default."""
+    require_parts("llamacpp")
     limit_openmp_spinning()
     import xllamacpp
 
@@ -170,6 +172,7 @@ def _load_with_errors_shown(plan: ServerPlan) -> None:
 
 def build() -> Build:
     """The build of llama.cpp that is installed with halo-forge (the package xllamacpp)."""
+    require_parts("llamacpp")
     return Build("llamacpp", "xllamacpp", version("xllamacpp"), tuple(gpus()), _load, is_pinned=True)
 
 

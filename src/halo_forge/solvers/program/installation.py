@@ -20,6 +20,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import cache_root, file_sha256
 from halo_forge.errors import ToolchainError, convert_errors, os_errors, quote_path
+from halo_forge.host import adding_to_image, container_host
 from halo_forge.solvers.program.definition import Program
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE
@@ -77,6 +78,11 @@ def find_installation(program: Program, secrets: Sequence[str] = ()) -> Installa
 
 def not_installed(program: Program, name: str) -> ToolchainError:
     """The error for a program that needs `name`, which is not on PATH."""
+    if container_host() is not None:
+        known = re.match(r"(npm|pipx) install (?:-g )?([^\s,]+)", program.settings.install or "")
+        command = adding_to_image(f"{known[1]}:{known[2]}" if known else "npm:PACKAGE")
+        return ToolchainError(f"{program.option}: the container has no {name}; to add it, run: {command}")
+
     how = "" if program.settings.install is None else f" ({program.settings.install})"
     return ToolchainError(f"{program.option}: there is no {name} on PATH; install it{how}")
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
+from halo_forge._util.image_parts import require_parts
 from halo_forge._util.scripts import shell_script
 from halo_forge.errors import UserError
 from halo_forge.sandbox.base import Tier
@@ -117,6 +118,7 @@ def _program_directory(name: str) -> Path:
     kind = _KINDS[name]
     program = shutil.which(kind.program) or max(glob_in([SYSTEM], kind.places), default=None)
     if program is None:
+        require_parts(kind.debian_package)
         advice = f"put it on PATH, or install it (Debian: apt install {kind.debian_package})"
         raise UserError(f"--database {name} needs the program {kind.program}; {advice}")
     directory = Path(os.path.realpath(program)).parent

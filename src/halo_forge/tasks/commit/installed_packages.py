@@ -122,6 +122,12 @@ class CommitEnvironments:
             directories = tuple(map(str, installed.ECOSYSTEMS[ecosystem].locate(root, tree)))
             return self._installed(ecosystem, str(root), directories, frozenset(names))
         repository = origin.folders[0] if origin.folders else "/"
+        if ecosystem == "node" and origin.node_project:
+            repository = origin.node_project
+            if not Path(repository).is_dir():
+                raise JudgeError(
+                    "the project's packages are not installed; repeat its data from-repo --install command"
+                )
         return self._installed(ecosystem, repository, tuple(origin.installed.get(ecosystem, ())), frozenset(names))
 
     def _python(self, origin: CommitOrigin) -> Interpreter:

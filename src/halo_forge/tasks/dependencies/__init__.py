@@ -3,7 +3,7 @@
 A problem only names them. They are fetched once, outside the sandbox, and none of their code runs while that happens.
 `store` keeps them, and each other module knows one registry. A project's one-time build step is in
 `halo_forge.tasks.project.setup`, because it needs the sandbox. `installed` finds the packages that a user has installed
-already, for the tasks that are made from commits.
+already, for the tasks that are made from commits. `python` and `indexes` serve ``--install`` and ``--python``.
 """
 
 from __future__ import annotations

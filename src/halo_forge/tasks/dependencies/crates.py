@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import pluralise, quote
+from halo_forge.host import apt_install
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError, run_client, short_digest
 from halo_forge.types import JSONObject
 
@@ -89,7 +90,7 @@ def _install(required_crates: dict[str, JSONObject], lock_file: str | None, dire
             run_client((*_CARGO_VENDOR, "--config", "../debian/config.toml", str(vendor)), package, {}, _ERROR_LINES)
         except DependencyError:
             packages = " ".join(map(_debian_package, sorted(required_crates)[:_MAX_NAMED]))
-            raise DependencyError(f"{error}; without crates.io, try Debian's: apt install {packages}") from error
+            raise DependencyError(f"{error}; without crates.io, try Debian's: {apt_install(packages)}") from error
     shutil.rmtree(package)
     _write_config(directory / _CARGO_HOME, vendor.name)  # a path relative to the parent of CARGO_HOME
     crates = sorted(path.name for path in vendor.iterdir())

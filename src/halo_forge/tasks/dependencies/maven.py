@@ -13,6 +13,7 @@ from pathlib import Path
 
 from halo_forge._util.download import DownloadError, download
 from halo_forge.errors import quote
+from halo_forge.host import apt_install
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError
 
 MIRROR_VARIABLE = "HALO_FORGE_MAVEN_URL"
@@ -48,7 +49,7 @@ def _install(group: str, artifact: str, version: str, checksum: str | None, dire
         debian_jars = sorted((_DEBIAN_REPOSITORY / folder).glob("[0-9]*/*.jar"))
         if not debian_jars:
             package = _DEBIAN_PACKAGES.get(group)
-            advice = "" if package is None else f", or take Debian's: apt install {package}"
+            advice = "" if package is None else f", or take Debian's: {apt_install(package)}"
             raise DependencyError(f"{error}; name a mirror in {MIRROR_VARIABLE}{advice}") from error
         content = debian_jars[-1].read_bytes()
         version = f"{debian_jars[-1].parent.name} from Debian"

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shlex
 import shutil
 import subprocess
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
@@ -19,7 +18,9 @@ from functools import cached_property
 from pathlib import Path
 
 from halo_forge._util.cache import cache_path, cached_directory, exclusive_lock, hold, part_directory, remove_directory
+from halo_forge._util.image_parts import parts_with, require_parts
 from halo_forge.errors import UserError, quote
+from halo_forge.host import own_command, shell_join
 
 _CACHE_KIND = "dependencies"
 _STATE_FILE = "state.json"
@@ -131,7 +132,7 @@ def versions(dependencies: Iterable[Dependency], set_name: str = "SET", *options
         state = dependency.state()
         if state is None or state.version is None:
             why = "is not prepared" if state is None else f"could not be prepared ({state.remark})"
-            advice = f"run: halo-forge data prepare {shlex.join([set_name, *options])}"
+            advice = f"run: {own_command()} data prepare {shell_join([set_name, *options])}"
             raise DependencyError(f"the dependency {quote(dependency.name)} {why}; {advice}")
         hold(dependency.directory)
         version_by_name[dependency.name] = state.version
@@ -157,6 +158,7 @@ def run_client(argv: Sequence[str], directory: Path, env: Mapping[str, str], err
     Raises:
         DependencyError: it failed. The message has the first lines of its stderr that match `error_pattern`.
     """
+    require_parts(*parts_with([argv[0]]))
     if shutil.which(argv[0]) is None:
         raise DependencyError(f"{argv[0]} is not installed")
     try:

@@ -39,6 +39,7 @@ class CommitOrigin:
         python: the Python environment; ``None`` if the tests need none.
         folders: the directories that contain the solutions: first the repository, then the problem sets made from it.
         installed: for each package manager, the directories with its installed packages.
+        node_project: the directory that has the ``node_modules``; empty for the repository.
         own_names: for each package manager, the names of the repository's own packages.
         setups: by `setup_key`, a command that compiles dependencies into ``$PREBUILT``, and the files that it reads.
         setup, setup_files: the command and files as version 1.0 stored them, once for all tasks. Used as a fallback.
@@ -51,6 +52,7 @@ class CommitOrigin:
     setup: str = ""
     setup_files: dict[str, str] = field(default_factory=dict)
     setups: dict[str, tuple[str, dict[str, str]]] = field(default_factory=dict)
+    node_project: str = ""
 
     def setup_for(self, ecosystems: Iterable[str]) -> tuple[str, dict[str, str]]:
         """The command and the files that compile the dependencies of a task with these package managers."""

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import hold
 from halo_forge._util.child import run_child
+from halo_forge._util.image_parts import require_parts
 from halo_forge.errors import ToolchainError, last_line
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache
@@ -185,6 +186,7 @@ def _download(arguments: Sequence[str], repository: str, tick: Tick) -> None:
 
 
 def _git(arguments: Sequence[str], tick: Tick, stdin: bytes = b"", env: Mapping[str, str] | None = None) -> bytes:
+    require_parts("git")
     if shutil.which("git") is None:
         raise ToolchainError("SWE-bench's instances need git; install it (apt install git)")
     variables = {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}

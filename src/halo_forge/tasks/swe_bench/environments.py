@@ -18,6 +18,7 @@ from pathlib import Path
 
 from halo_forge._util.cache import hold
 from halo_forge._util.child import python_module, run_child
+from halo_forge._util.image_parts import require_parts
 from halo_forge.errors import ToolchainError, last_line, pip_install
 from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.dependencies.store import DependencyError, short_digest
@@ -152,5 +153,6 @@ def shorten_line(line: str) -> str:
 
 def require_rattler() -> None:
     """Raise `ToolchainError` if the package that builds environments is not installed."""
+    require_parts("swe-bench")
     if importlib.util.find_spec("rattler") is None:
         raise ToolchainError(f"building environments needs py-rattler; run: {pip_install('halo-forge[swe-bench]')}")

@@ -11,6 +11,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.image_parts import require_parts
 from halo_forge.errors import UserError, pip_install, quote_path
 from halo_forge.models.packages import not_installed
 from halo_forge.runs.outputs import check_writable
@@ -36,6 +37,7 @@ def check_output(output: Path, *, overwrite: bool, inputs: Iterable[str | Path |
     if os.path.exists(real_path := os.path.realpath(output)) and os.path.getsize(real_path) and not overwrite:
         raise UserError(f"{option_text} exists; choose another --output, or add --overwrite")
     if output.name.endswith(PARQUET) and not_installed(["pyarrow"]):
+        require_parts("parquet")
         raise UserError(f"{option_text} needs pyarrow; run: {pip_install('halo-forge[parquet]')}")
 
 

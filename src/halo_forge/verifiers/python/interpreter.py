@@ -20,6 +20,7 @@ from importlib.util import MAGIC_NUMBER
 from pathlib import Path
 
 from halo_forge.errors import ToolchainError, last_line, quote_path
+from halo_forge.host import Host, container_host
 from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.zygote.archive import zipped
@@ -120,6 +121,9 @@ def find_interpreter(location: str, title: str | None = None) -> Interpreter:
     python = Path(os.path.abspath(location))
     if python.is_dir():
         python /= "bin/python"
+    host = container_host()
+    if host is not None and title is None and is_for_another_system(python, host):
+        raise ToolchainError(f"{label}: it has no Python for the container; give --python a requirements file")
     if not os.access(python, os.X_OK) or not python.name.startswith("python"):  # never start anything else
         raise ToolchainError(f"{label}: there is no Python ({python}); name an environment (python3 -m venv ENV)")
     try:
@@ -159,6 +163,14 @@ def find_interpreter(location: str, title: str | None = None) -> Interpreter:
         shares_bytecode=description["magic"] == MAGIC_NUMBER.hex(),
         env={**_ENV, **_ONE_THREAD, "PATH": f"{executable.parent}:{PATH}"},  # as if it were activated
     )
+
+
+def is_for_another_system(python: Path, host: Host) -> bool:
+    """A host's environment may link to /usr/bin/python3, which is another version in our container."""
+    is_mounted = any(python.is_relative_to(host.mount_point(root)) for root in host.roots)
+    real = python.resolve()
+    fits = host.platform == "linux" and (python.parent.parent / "lib" / real.name).is_dir()
+    return not real.exists() or (is_mounted and not fits)
 
 
 def _mount_paths(executable: Path, prefixes: Iterable[str], directories: Iterable[str]) -> Iterator[Path]:

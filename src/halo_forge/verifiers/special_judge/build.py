@@ -19,6 +19,7 @@ from importlib import import_module, resources
 from pathlib import Path
 
 from halo_forge._util.cache import cached_directory, evict
+from halo_forge._util.image_parts import parts_with, require_parts
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.types import Checker, Convention, Problem
@@ -114,6 +115,7 @@ def _lacks_testlib(checker: Checker) -> bool:
 @functools.cache
 def _toolchain(language: Language) -> Toolchain:
     default, *_ = import_module(f"halo_forge.verifiers.languages.{language}").TOOLCHAINS.values()
+    require_parts(*parts_with(tool.name for tool in default.tools))
     return Toolchain.find(default.installed())
 
 

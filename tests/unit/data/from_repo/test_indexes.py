@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from halo_forge.data.from_repo.commits import installing
-from halo_forge.data.from_repo.commits.declared import python_requirements
-from halo_forge.data.from_repo.commits.indexes import node_settings, with_variables
-from halo_forge.data.from_repo.commits.installing_python import PythonInstallation
+from halo_forge.tasks.dependencies.indexes import node_settings, with_variables
+from halo_forge.tasks.dependencies.python.declared import python_requirements
+from halo_forge.tasks.dependencies.python.installing import PythonInstallation
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types.project import Tree
 from support.commit_tasks import needs

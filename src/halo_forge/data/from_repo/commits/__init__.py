@@ -10,8 +10,7 @@
   `missing_requirements` explains a failure there. `runner_choice` picks each commit's runner, `projects` wraps a commit
   in a `Project` for the judge, and `screening` chooses the tests that decide the task. `nearby` bounds a
   slow suite, and `django_start` shortens Django's start.
-- Old packages: `declared` reads those of a commit, and `indexes` where they come from. `installing` installs them, with
-  `installing_python`.
+- Packages: `installing` installs those of an old commit, and `in_container` those of the newest one.
 - Writing the prompt: `messages` collects what the authors wrote, `describing` asks a model, and `quoting` keeps the
   solution out of both. `definitions` finds signatures, `disclosure` decides which of them the prompt shows, and
   `mocks` finds the tests that accept only one implementation. `values` finds unstated numbers and options.

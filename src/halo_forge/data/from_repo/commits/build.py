@@ -15,6 +15,7 @@ from pathlib import Path
 
 from halo_forge.data.from_repo.commits.candidates import find_candidates
 from halo_forge.data.from_repo.commits.describing import Describer, destination_note
+from halo_forge.data.from_repo.commits.in_container import with_newest_packages
 from halo_forge.data.from_repo.commits.installing import Installer
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.maker import Draft, ScreenedCommit, TaskMaker, id_of
@@ -28,6 +29,7 @@ from halo_forge.data.from_repo.folder import LastCheck, Manifest, SetFolder
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import UserError, pluralise, stop_if_cancelled
+from halo_forge.host import container_host
 from halo_forge.models.registry import find_model
 from halo_forge.problems.projects.objects import OBJECTS, Objects
 from halo_forge.store.files import store_errors
@@ -62,6 +64,8 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
     log, entries = _read_history(request, listener)
     folder, trees = SetFolder(Path(spec.output)), TreeReader(request.root, request.kept)
     head = trees.of("HEAD")  # `head.own` is its tree without submodules
+    if container_host() is not None:
+        request = with_newest_packages(request, log, head.own, listener)
     runners = recognise(request, head.own)
     inputs = _set_inputs(request, log)
     old_manifest = None if spec.fresh else folder.stored_manifest(inputs)
@@ -159,7 +163,9 @@ def _store_dependencies(request: SetRequest, key: str, runners: RecognisedRunner
         setup_files: dict[str, str] = {}
         for name in runner.ecosystems:
             ecosystem = ECOSYSTEMS[name]
-            origin.installed[name] = list(map(str, ecosystem.locate(request.root, head)))
+            origin.installed[name] = list(map(str, ecosystem.locate(request.installed_in(name), head)))
+            if name == "node":
+                origin = replace(origin, node_project=str(request.node_project or ""))
             origin.own_names[name] = ecosystem.own_names(head)
             if ecosystem.prebuild is not None:
                 line, files = ecosystem.prebuild(head)

@@ -20,6 +20,7 @@ from halo_forge.data.from_repo.commits.suites import CommandSet
 from halo_forge.data.from_repo.commits.trees import CommitFiles
 from halo_forge.data.from_repo.commits.trials import RepeatedRun, best_run, run_repeated
 from halo_forge.errors import UserError, pluralise, quote_path
+from halo_forge.host import container_host, log_folder
 from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note, Waiting
@@ -79,7 +80,8 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
         raise UserError(f"--tests selects no tests of {suites.runner.name}; name a directory that has some")
 
     commands, result = max(attempts, key=lambda pair: len(pair[1].names(Status.PASSED)))
-    log = _write_log((factory.key, suites.runner.name), attempts)
+    is_shown = not result.names(Status.PASSED) or result.names(Status.FAILED)
+    log = _write_log((factory.key, suites.runner.name), attempts, log_folder() if is_shown else None)
     if not (passing := result.names(Status.PASSED)):
         # Report the attempt with the fullest build: the first one for Python, and otherwise the last one.
         result = attempts[0 if suites.runner.language is Language.PYTHON else -1][1]
@@ -171,15 +173,19 @@ def _no_test_passes_error(
     cause = result.why_no_test_passes().partition("\n")[0].rstrip(".")
     if result.is_truncated or result.first.execution.killed_by:
         advice = "choose a part of the tests with --tests"
+    elif container_host() is not None and not (factory.request.spec.install or factory.request.spec.python):
+        advice = "add --install, which installs the project's packages for the container"
     else:
         fallback = "if they pass in your shell, give that command with --test"
         advice = next(missing_requirements(factory, files, result), fallback)
     return UserError(f"no test of the newest commit passes in the sandbox: {cause}; {advice} (whole output: {log})")
 
 
-def _write_log(key: object, tried: Sequence[tuple[CommandSet, RepeatedRun]]) -> Path:
-    """Write the commands and their output to a file in the cache, because the set's folder may not exist."""
+def _write_log(key: object, tried: Sequence[tuple[CommandSet, RepeatedRun]], folder: Path | None) -> Path:
+    """Write the commands and their output to `folder` or else the cache, because the set's folder may not exist."""
     file = cache_path("repositories", ("output", key)).with_suffix(".log")
+    if folder is not None:
+        file = folder / f"halo-forge-{file.stem[:12]}.log"
     parts = []
     for commands, result in tried:
         run = result.first

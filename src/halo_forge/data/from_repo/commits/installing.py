@@ -1,5 +1,6 @@
 """Implements ``--install``: installs the packages that a commit declares into the cache, for Python and Node.
 
+In our container, it also downloads those of Go and Rust.
 The package managers run outside the sandbox, so they run no code of the repository or of a package: uv takes only
 wheels, and Node's get no scripts. Python's packages go in front of the user's environment, which supplies the rest.
 """
@@ -18,14 +19,16 @@ from datetime import date
 from functools import partial
 from pathlib import Path
 
-from halo_forge.data.from_repo.commits.declared import python_requirements
-from halo_forge.data.from_repo.commits.indexes import NODE_SETTINGS_FILES, node_settings, with_variables, without_values
-from halo_forge.data.from_repo.commits.installing_python import PythonInstallation
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.errors import UserError, pluralise, stop_if_cancelled
+from halo_forge.host import container_host
 from halo_forge.tasks.commit.own_packages import NODE_PROJECT, PYTHON_PACKAGES, cache_key
+from halo_forge.tasks.dependencies.indexes import NODE_SETTINGS_FILES, node_settings, with_variables, without_values
+from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.tasks.dependencies.installed.base import paths_named
+from halo_forge.tasks.dependencies.python.declared import python_requirements
+from halo_forge.tasks.dependencies.python.installing import PythonInstallation, require_uv
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError, State, run_client
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.project import Tree
@@ -36,6 +39,9 @@ _NODE_COMMANDS = {
     "package-lock.json": "npm ci --ignore-scripts --legacy-peer-deps --git=false --no-audit --no-fund",
 }
 _NEW_YARN_COMMAND = "yarn install --mode=skip-build"  # since version 2
+_UNLOCKED_COMMAND = _NODE_COMMANDS["package-lock.json"].replace("npm ci", "npm install")
+_DOWNLOADS = {"go": "go mod download", "cargo": "cargo fetch"}
+_DOWNLOAD_VARIABLES = {"GOTOOLCHAIN": "local", "GOFLAGS": "-modcacherw"}
 _NODE_VARIABLES = {"CI": "true", "NODE_ENV": "development", "YARN_NODE_LINKER": "node-modules"}
 _MANIFEST_KEYS = (
     "name",
@@ -56,10 +62,11 @@ class Installer:
     def __init__(self, factories: Sequence[ProjectFactory], log: Log, head: Tree, listener: Listener) -> None:
         """Raises `UserError` if nothing can be installed for these runners."""
         has_python = any(factory.roots(head) for factory in factories)
-        if not has_python and not any("node" in factory.suites.runner.ecosystems for factory in factories):
+        known = {"node"} if container_host() is None else {"node", *_DOWNLOADS}
+        if not has_python and all(known.isdisjoint(factory.suites.runner.ecosystems) for factory in factories):
             raise UserError("--install is for the packages of Python and Node, and these tests use neither; omit it")
-        if has_python and shutil.which("uv") is None:
-            raise UserError("--install needs uv for Python's packages, and it is not on PATH; run pip install uv")
+        if has_python:
+            require_uv()
         self._log = log
         self._listener = listener
         self._states: dict[str, State] = {}
@@ -82,7 +89,7 @@ class Installer:
         digest = digest or hashlib.sha256(ascii(content).encode()).hexdigest()[:16]
 
         for_python = PythonInstallation(python, requirements, until, root / runner.directory) if python else None
-        fill = partial(_install, for_python, node_files, self._node_settings(node_files, entry, root))
+        fill = partial(_install, for_python, node_files, _node_settings(self._log, node_files, entry, root))
         dependency = Dependency(f"packages of commits {digest}", cache_key(digest, python), fill, variable="", entry="")
         with self._lock:
             if digest not in self._states:  # so that a failure is not repeated for each commit
@@ -93,17 +100,54 @@ class Installer:
             raise DependencyError(str(self._states[digest].remark))
         return digest
 
-    def _node_settings(self, files: Mapping[str, bytes], entry: LogEntry, root: Path) -> dict[str, str]:
-        """The registries by settings file: the commit's, and the checkout's, which has today's credentials."""
-        directories = {"", *map(posixpath.dirname, files)} if files else set()
-        paths = [posixpath.join(directory, name) for directory in directories for name in NODE_SETTINGS_FILES]
-        settings = {}
-        for path, *versions in zip(paths, self._log.texts(entry.hash, paths), strict=True):
-            with suppress(OSError):
-                versions.append((root / path).read_text(errors="replace"))
-            if text := node_settings(versions):
-                settings[path] = text
-        return settings
+
+def _node_settings(log: Log, files: Mapping[str, bytes], entry: LogEntry, root: Path) -> dict[str, str]:
+    """The registries by settings file: the commit's, and the checkout's, which has today's credentials."""
+    directories = {"", *map(posixpath.dirname, files)} if files else set()
+    paths = [posixpath.join(directory, name) for directory in directories for name in NODE_SETTINGS_FILES]
+    settings = {}
+    for path, *versions in zip(paths, log.texts(entry.hash, paths), strict=True):
+        with suppress(OSError):
+            versions.append((root / path).read_text(errors="replace"))
+        if text := node_settings(versions):
+            settings[path] = text
+    return settings
+
+
+def node_clients(tree: Tree) -> list[str]:
+    """The package managers besides npm whose lock files a tree has."""
+    names = set(map(posixpath.basename, _node_files(tree)))
+    return sorted({command.split()[0] for name, command in _NODE_COMMANDS.items() if name in names} - {"npm"})
+
+
+def install_node_project(head: Tree, log: Log, root: Path) -> Path:
+    """A directory with the newest commit's manifests and their ``node_modules``. Raises `DependencyError`."""
+    files = _node_files(head, needs_lock=False)
+    digest = Tree(files).digest[:16]
+    fill = partial(_install, None, files, _node_settings(log, files, log.entries[0], root))
+    dependency = Dependency(f"packages of commits {digest}", cache_key(digest, None), fill, variable="", entry="")
+    if (state := dependency.prepare()).version is None:
+        raise DependencyError(str(state.remark))
+    return dependency.directory / NODE_PROJECT
+
+
+def download_packages(name: str, tree: Tree) -> None:
+    """Fill the cache of Go or cargo with what a tree declares. Raises `DependencyError`."""
+    ecosystem = ECOSYSTEMS[name]
+    if name not in _DOWNLOADS or ecosystem.prebuild is None:
+        return
+
+    _, files = ecosystem.prebuild(tree)  # without the project's code, and without settings that could run a program
+    with tempfile.TemporaryDirectory(prefix="halo-forge-") as directory:
+        _write_files({path: text.encode() for path, text in files.items()}, Path(directory))
+        for manifest in sorted(paths_named(tree, ecosystem.manifest), key=len):
+            run_client(_DOWNLOADS[name].split(), Path(directory, manifest).parent, _DOWNLOAD_VARIABLES, "error|go: ")
+
+
+def _write_files(files: Mapping[str, bytes], target: Path) -> None:
+    for path, content in files.items():
+        (target / path).parent.mkdir(parents=True, exist_ok=True)
+        (target / path).write_bytes(content)
 
 
 def _next_quarter(day: date) -> date:
@@ -145,10 +189,10 @@ def _outside_checkouts(target: Path) -> Iterator[Path]:
         shutil.move(directory, target)
 
 
-def _node_files(tree: Tree) -> dict[str, bytes]:
-    """The files that Node's package managers read; none if there is no lock file."""
+def _node_files(tree: Tree, *, needs_lock: bool = True) -> dict[str, bytes]:
+    """The files that Node's package managers read; none if a needed lock file is missing."""
     locks = [path for path in paths_named(tree, *_NODE_COMMANDS) if not path.startswith(("docs/", "examples/"))]
-    if not locks:
+    if needs_lock and not locks:
         return {}
     patches = [path for path in tree.files if path.endswith(".patch") and "patches/" in path]
     files = {path: tree.files[path] for path in (*locks, *patches, *paths_named(tree, "pnpm-workspace.yaml"))}
@@ -161,9 +205,7 @@ def _node_files(tree: Tree) -> dict[str, bytes]:
 
 
 def _install_for_node(files: Mapping[str, bytes], settings: Mapping[str, str], target: Path) -> None:
-    for path, content in files.items():
-        (target / path).parent.mkdir(parents=True, exist_ok=True)
-        (target / path).write_bytes(content)
+    _write_files(files, target)
 
     with ExitStack() as stack:
         for path, text in settings.items():  # they may have credentials, and agents can read the installation
@@ -171,6 +213,9 @@ def _install_for_node(files: Mapping[str, bytes], settings: Mapping[str, str], t
             stack.callback((target / path).unlink)
             (target / path).write_text(with_variables(text))
 
+        if _NODE_COMMANDS.keys().isdisjoint(map(posixpath.basename, files)):
+            top = (target / min(paths_named(Tree(files), "package.json"), key=len)).parent
+            run_client(_UNLOCKED_COMMAND.split(), top, _NODE_VARIABLES, error_pattern=r"(?i).*\berr")
         for directory in sorted(set(map(posixpath.dirname, files))):
             for name, command in _NODE_COMMANDS.items():
                 if (lock := files.get(posixpath.join(directory, name))) is not None:

@@ -2,24 +2,29 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shlex
 import shutil
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from importlib.metadata import distributions
 from pathlib import Path
 
 from halo_forge._util.text import NO_NETWORK
 from halo_forge.data.from_repo.commits import builds
-from halo_forge.data.from_repo.commits.declared import declared_versions
+from halo_forge.data.from_repo.commits.change import is_documentation
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.trees import MAY_BE_SECRET, NOT_CHECKED_OUT, CommitFiles
 from halo_forge.data.from_repo.commits.trials import RepeatedRun
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import quote, quote_path
+from halo_forge.host import container_host
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
+from halo_forge.tasks.dependencies.installed.base import paths_named
+from halo_forge.tasks.dependencies.python.declared import python_versions
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree
 from halo_forge.verifiers.frameworks.messages import missing_names
@@ -142,7 +147,8 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
         if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:  # "jq: not found"
             yield f"the sandbox does not show {quote_path(program)}; install {name} below /usr"
         else:
-            yield f"{quote(name)} is missing; install the dependencies of the tests"
+            where = "" if container_host() is None else " in the container (docs/reference/container.md#your-packages)"
+            yield f"{quote(name)} is missing; install the dependencies of the tests{where}"
     yield from (f"{quote_path(path)} {why}" for path, why in files.omitted.items() if why == NOT_CHECKED_OUT)
 
 
@@ -156,4 +162,16 @@ def build_advice(factory: ProjectFactory, tree: Tree) -> str | None:
     tools = {tool.name: tool.version for tool in distributions(name="setuptools", path=list(python.directories))}
     if not (missing := builds.missing_build_requirements(tree, {**tools, **(python.packages or {})})):
         return None
+    if container_host() is not None:
+        return f"building the project needs {', '.join(missing)}; give --python a requirements file that has these too"
     return f"building the project needs more in its environment, so run there: pip install {shlex.join(missing)}"
+
+
+def declared_versions(tree: Tree, directory: str) -> Mapping[str, str]:
+    """The version that a tree asks for, such as ``==1.2`` or ``^3``, by the name of the package."""
+    versions = python_versions(tree, directory)
+    for path in paths_named(tree, "package.json"):
+        with suppress(ValueError, TypeError, AttributeError):
+            manifest = {} if is_documentation(path) else json.loads(tree.files[path])
+            versions |= manifest.get("devDependencies", {}) | manifest.get("dependencies", {})
+    return versions

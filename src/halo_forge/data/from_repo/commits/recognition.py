@@ -12,6 +12,7 @@ from halo_forge.data.from_repo.commits.runners import NODE_TEST, PYTEST, RUNNERS
 from halo_forge.data.from_repo.commits.suites import Suites, count_test_files
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.errors import UserError, pluralise, quote_path
+from halo_forge.host import container_host
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.tasks.function.jobs import require_pytest
 from halo_forge.types.languages import Language
@@ -30,7 +31,9 @@ class RecognisedRunners:
 
 def recognise(request: SetRequest, tree: Tree) -> RecognisedRunners:
     """The runners of the newest commit's `tree`. Raises `UserError` if none can be used."""
-    runners = RecognisedRunners(python=None if request.spec.python is None else os.path.abspath(request.spec.python))
+    runners = RecognisedRunners(
+        python=None if request.spec.python is None else os.path.abspath(request.required_python())
+    )
     if request.spec.test is not None:
         runners.usable.append(Suites(request, tree, _custom_runner(request.spec.test, tree)))
         if count_test_files(PYTEST, tree) and (request.python or request.other_python):
@@ -38,7 +41,7 @@ def recognise(request: SetRequest, tree: Tree) -> RecognisedRunners:
         return runners
     if "package.json" in tree.files:
         _reject_runner_in_parent(request)
-    for runner in _detect_runners(request, tree):
+    for runner in detect_runners(request, tree):
         try:
             runners.usable.append(Suites(request, tree, _installed_runner(request, tree, runner)))
             if runner is PYTEST:
@@ -56,7 +59,7 @@ def not_run_note(runner: Runner, tree: Tree, why: object) -> str:
     return f"the tests of {name} ({pluralise(count_test_files(runner, tree), 'file')}) are not run: {why}"
 
 
-def _detect_runners(request: SetRequest, tree: Tree) -> list[Runner]:
+def detect_runners(request: SetRequest, tree: Tree) -> list[Runner]:
     """One runner per language that has tests, sorted by number of test files. ``--tests`` may narrow the list."""
     counts = {runner: count_test_files(runner, tree) for runner in RUNNERS.values()}
     by_language: dict[Language, Runner] = {}
@@ -83,8 +86,9 @@ def _installed_runner(request: SetRequest, tree: Tree, runner: Runner) -> Runner
         if runner.name == PYTEST.name:
             require_pytest(interpreter)
     needs_packages = runner.language is Language.JAVASCRIPT and runner.name != NODE_TEST
-    if needs_packages and not any(ECOSYSTEMS["node"].locate(request.root, tree)):
-        raise UserError(f"{request.typed} has no node_modules; install its packages, for example with npm ci")
+    if needs_packages and not any(ECOSYSTEMS["node"].locate(request.installed_in("node"), tree)):
+        advice = "install its packages, for example with npm ci" if container_host() is None else "add --install"
+        raise UserError(f"{request.typed} has no node_modules; {advice}")
     return runner
 
 

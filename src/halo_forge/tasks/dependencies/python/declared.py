@@ -1,20 +1,23 @@
-"""Reads which Python and Node packages a commit declares. Nothing is run, so ``setup.py`` is not read."""
+"""Reads which Python packages a tree or a file declares. Nothing is run, so ``setup.py`` is not read."""
 
 from __future__ import annotations
 
+import codecs
 import json
 import posixpath
 import re
 import tomllib
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import NamedTuple
 
-from halo_forge.data.from_repo.commits.change import is_documentation, text_of
-from halo_forge.data.from_repo.commits.indexes import Index, pip_indexes, poetry_and_pdm_indexes, uv_indexes
-from halo_forge.tasks.dependencies.installed.base import paths_named, version_numbers
+from halo_forge.errors import os_errors, quote, quote_path
+from halo_forge.tasks.dependencies.indexes import Index, pip_indexes, poetry_and_pdm_indexes, uv_indexes
+from halo_forge.tasks.dependencies.installed.base import version_numbers
 from halo_forge.tasks.dependencies.installed.python import normalised
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree
 
@@ -98,7 +101,7 @@ def python_requirements(tree: Tree, directory: str) -> Requirements:
 
     files = [path for prefix in prefixes for path in _requirements_files(tree, prefix)]
     lines = (line for path in files for line in _lines_of(tree, path))
-    packages = [Package(re.split(r"\s--", line)[0].strip(), _hashes(line)) for line in lines]
+    packages = list(map(_package, lines))
     for prefix in prefixes:
         with suppress(*_MALFORMED):
             packages = _with_manifest(packages, _toml(tree, f"{prefix}pyproject.toml"), indexes)
@@ -107,6 +110,29 @@ def python_requirements(tree: Tree, directory: str) -> Requirements:
     indexes += [index for line in options for index in pip_indexes(line)]
     has_only_links = any("--no-index" in line.split() for line in options)
     return _requirements(packages, indexes, is_locked=False)._replace(has_only_links=has_only_links)
+
+
+def requirements_in(file: Path) -> Requirements:
+    """What a requirements file and those that it includes declare. Raises `DependencyError` for a line of no use."""
+    files, lines = [file.resolve()], []
+    for path in files:
+        with os_errors(DependencyError, f"cannot read {quote_path(str(path))}"):
+            tree = Tree({"file": path.read_bytes()})
+        for line in filter(None, _lines_of(tree, "file")):
+            if line.startswith(("-r", "--requirement")) and (include := _INCLUDE.match(line)):
+                files += {(path.parent / include[1]).resolve()}.difference(files)
+            elif line == "--no-index" or any(pip_indexes(line)) or _REQUIREMENT.fullmatch(_package(line).line):
+                lines.append(line)
+            else:
+                shown = quote(re.sub(r"(?<=//)[^/]*@", "", line))
+                raise DependencyError(f"{shown} names no package of an index; leave it out, or name an environment")
+
+    indexes = [index for line in lines for index in pip_indexes(line)]
+    return _requirements(map(_package, lines), indexes, is_locked=False)._replace(has_only_links="--no-index" in lines)
+
+
+def _package(line: str) -> Package:
+    return Package(re.split(r"\s--", line)[0].strip(), _hashes(line))
 
 
 def name_of(requirement: str) -> str:
@@ -127,7 +153,7 @@ def _requirements(packages: Iterable[Package], indexes: Sequence[Index], *, is_l
 
 def _toml(tree: Tree, path: str) -> JSONObject:
     with suppress(ValueError):  # no package manager can have used such a file
-        return tomllib.loads(text_of(tree, path).removeprefix("\ufeff"))
+        return tomllib.loads(_text(tree, path))
     return {}
 
 
@@ -175,7 +201,7 @@ def _requirements_files(tree: Tree, prefix: str) -> Iterator[str]:
 
 def _lines_of(tree: Tree, path: str) -> list[str]:
     """The lines of a requirements file without comments. A backslash joins two."""
-    text = re.sub(r"#.*", "", text_of(tree, path).removeprefix("\ufeff"))
+    text = re.sub(r"#.*", "", _text(tree, path))
     return [line.strip() for line in re.sub(r"\\[ \t]*\r?\n", " ", text).splitlines()]
 
 
@@ -208,12 +234,13 @@ def _with_manifest(packages: Sequence[Package], manifest: JSONObject, indexes: S
     return [replace(package, index=sources.get(package.name, package.index)) for package in from_an_index]
 
 
-def declared_versions(tree: Tree, directory: str) -> Mapping[str, str]:
-    """The version that a tree asks for, such as ``==1.2`` or ``^3``, by the name of the package."""
+def python_versions(tree: Tree, directory: str) -> dict[str, str]:
+    """The version that a tree asks for, such as ``==1.2``, by the name of the package."""
     matches = map(_REQUIREMENT.fullmatch, python_requirements(tree, directory).lines)
-    versions = {normalised(match["name"]): (match["version"] or "").strip() for match in matches if match}
-    for path in paths_named(tree, "package.json"):
-        with suppress(*_MALFORMED):
-            manifest = {} if is_documentation(path) else json.loads(tree.files[path])
-            versions |= manifest.get("devDependencies", {}) | manifest.get("dependencies", {})
-    return versions
+    return {normalised(match["name"]): (match["version"] or "").strip() for match in matches if match}
+
+
+def _text(tree: Tree, path: str) -> str:
+    content = tree.files.get(path, b"")
+    is_utf16 = content.startswith(codecs.BOM_UTF16_LE)  # as PowerShell saves the output of pip freeze
+    return content.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")

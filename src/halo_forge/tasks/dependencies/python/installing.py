@@ -1,9 +1,10 @@
-"""Installs a commit's Python packages with uv: only wheels, from the project's indexes, and with its hashes."""
+"""Installs Python packages with uv: only wheels, from the project's indexes, and with its hashes."""
 
 from __future__ import annotations
 
 import json
 import os
+import shutil
 import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
@@ -11,8 +12,10 @@ from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
 
-from halo_forge.data.from_repo.commits.declared import Package, Requirements
-from halo_forge.data.from_repo.commits.indexes import Index, with_variables
+from halo_forge._util.image_parts import require_parts
+from halo_forge.errors import UserError
+from halo_forge.tasks.dependencies.indexes import Index, with_variables
+from halo_forge.tasks.dependencies.python.declared import Package, Requirements
 from halo_forge.tasks.dependencies.store import DependencyError, run_client
 from halo_forge.verifiers.python.interpreter import Interpreter
 
@@ -22,6 +25,12 @@ _PROJECT = (
 )
 
 
+def require_uv() -> None:
+    require_parts("uv")
+    if shutil.which("uv") is None:
+        raise UserError("installing Python's packages needs uv, and it is not on PATH; run pip install uv")
+
+
 @dataclass(frozen=True, slots=True)
 class PythonInstallation:
     """One set of requirements for one interpreter.
@@ -29,12 +38,14 @@ class PythonInstallation:
     Attributes:
         until: the last day from which versions are taken, if they are not locked.
         directory: the project's directory in the checkout, from which an index with a relative path is read.
+        needs_all: whether a requirement without a wheel is an error.
     """
 
     python: Interpreter
     requirements: Requirements
     until: date | None
     directory: Path
+    needs_all: bool = False
 
     def install(self, target: Path) -> list[str]:
         """Returns the requirements that are left to the user's environment. Raises `DependencyError`."""
@@ -45,7 +56,7 @@ class PythonInstallation:
             return []
 
         chosen = {line: each[0] for line, each in wanted.items()}
-        if not self._is_available([*chosen.values()]):
+        if not self.needs_all and not self._is_available([*chosen.values()]):
             found = {line: next((p for p in each if self._is_available([p])), None) for line, each in wanted.items()}
             # If none is available, the cause is a different one, and uv's own message names it.
             chosen = {line: package for line, package in found.items() if package} or chosen
