@@ -220,5 +220,12 @@ SECTIONS = {
 
 def variables_set(*entries: Entry) -> dict[str, str]:
     """This process's variables that enter the container in one of these ways."""
-    patterns = [name for section in SECTIONS.values() for name, one in section.items() if one.entry in entries]
-    return {name: value for name, value in os.environ.items() if any(fnmatchcase(name.upper(), p) for p in patterns)}
+    return {name: value for name, value in os.environ.items() if _entry_of(name.upper()) in entries}
+
+
+def _entry_of(name: str) -> Entry:
+    for section in SECTIONS.values():
+        for pattern, variable in section.items():
+            if name == pattern or ("*" in pattern and fnmatchcase(name, pattern)):
+                return variable.entry
+    return Entry.PASSED if name.startswith("HALO_FORGE_") else Entry.HOST_ONLY  # a plug-in may have its own

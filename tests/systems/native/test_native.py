@@ -24,6 +24,7 @@ from halo_forge.cli.container.image import write_context
 from halo_forge.cli.container.launcher import host_for, run_options
 from halo_forge.cli.container.sharing import shared_by
 from halo_forge.cli.roles import roles_of
+from halo_forge.errors import UserError
 
 STORED = Path(__file__).parents[2] / "golden" / "earlier"
 HALO_FORGE = (sys.executable, "-m", "halo_forge")
@@ -140,7 +141,7 @@ def test_the_container_gets_the_named_paths_and_finds_them_as_they_were_typed(wo
 def test_a_wrong_name_is_found_without_the_image(option: str, value: str) -> None:
     right = {"prompts": "owner/set", "model": "smollm2-135m", "verifier": "gcc"}
     check_names(shared_by(right, roles_of(RunOptions)), engine=None, has_plugins=False)
-    with pytest.raises(hf.UserError, match=value):
+    with pytest.raises(UserError, match=value):
         check_names(shared_by(right | {option: value}, roles_of(RunOptions)), engine=None, has_plugins=False)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import zipfile
 from pathlib import Path
@@ -11,6 +10,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.tasks.dependencies.python.environment import named_environment
+from support.commit_tasks import needs
 
 
 @pytest.fixture(autouse=True)
@@ -19,7 +19,7 @@ def in_a_new_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
-@pytest.mark.skipif(shutil.which("uv") is None, reason="uv is not installed")
+@needs("uv")
 def test_all_packages_of_a_file_and_its_includes_are_installed_or_none() -> None:
     with zipfile.ZipFile("shop-1-py3-none-any.whl", "w") as wheel:
         wheel.writestr("shop.py", "print('open')")

@@ -171,9 +171,11 @@ def _no_test_passes_error(
         listener(Note("\n".join([f"{factory.suites.runner.name} ended with:", *(f"  {line}" for line in lines)])))
     listener(Note(f"note: {withheld_note(factory, files)}"))
     cause = result.why_no_test_passes().partition("\n")[0].rstrip(".")
+    spec = factory.request.spec
+    is_installable = {"maven", "cmake"}.isdisjoint(factory.suites.runner.ecosystems)
     if result.is_truncated or result.first.execution.killed_by:
         advice = "choose a part of the tests with --tests"
-    elif container_host() is not None and not (factory.request.spec.install or factory.request.spec.python):
+    elif container_host() is not None and not (spec.install or spec.python) and is_installable:
         advice = "add --install, which installs the project's packages for the container"
     else:
         fallback = "if they pass in your shell, give that command with --test"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 from dataclasses import dataclass, field
 
 from halo_forge.data.from_repo.commits import builds
@@ -85,6 +86,8 @@ def _installed_runner(request: SetRequest, tree: Tree, runner: Runner) -> Runner
         runner = python_runner(tree, interpreter.packages or {})
         if runner.name == PYTEST.name:
             require_pytest(interpreter)
+    if "maven" in runner.ecosystems and container_host() is not None and shutil.which("mvn") is None:
+        raise UserError("the container has neither Maven nor your Maven packages; run this natively on Linux")
     needs_packages = runner.language is Language.JAVASCRIPT and runner.name != NODE_TEST
     if needs_packages and not any(ECOSYSTEMS["node"].locate(request.installed_in("node"), tree)):
         advice = "install its packages, for example with npm ci" if container_host() is None else "add --install"
