@@ -12,20 +12,17 @@ import os
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from itertools import takewhile
 from pathlib import Path
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
-from halo_forge.problems.cases.habits import apps_readings, with_apps_readings
 from halo_forge.problems.datasets.judging import preamble_for
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.humaneval import IMPLICIT_USING
 from halo_forge.runs.digests import single_reading_digests, verdict_digest
 from halo_forge.runs.identity import (
-    VERSION_SEPARATOR,
     problem_hashes,
     prompt_hash,
 )
@@ -34,16 +31,13 @@ from halo_forge.solvers.naming import hint_for
 from halo_forge.store import RunFiles
 from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.store.migrations import FIRST_FORMAT
-from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord
+from halo_forge.store.record import ProblemsRecord, RunRecord
 from halo_forge.store.resume import peek
 from halo_forge.types import Language, Problem, TestStyle
 
-_VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
 _JUDGE_OF_1_5 = 15
 _JUDGE_OF_1_6 = 18
 _GO_TEST_SETUP = re.compile(r"\Apackage main\s+import \([^)]*\)\n")
-# LM Studio was recorded as "unknown", and so was Ollama if its model came from another registry.
-_IGNORED_SERVER_LABELS = ("server: Ollama", "server: LM Studio", "server: unknown")
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,20 +55,6 @@ class EarlierProblems:
     are_corrected: bool
 
 
-def kept_dtype(model: ModelRecord) -> dict[str, str]:
-    """The option that keeps the data type of a run on a GPU. For transformers, it depends on the release and card."""
-    device, _, dtype = " ".join(model.runs_as or settings_in_version(model.engine_version)).partition(" ")
-    return {"dtype": dtype} if (model.engine, device) == ("transformers", "cuda") else {}
-
-
-def settings_in_version(engine_version: str | None) -> list[str]:
-    """`ModelInfo.runs_as` of a run or a plug-in that predates it: "cpu float32" in "4.57, torch 2.8, cpu float32"."""
-    parts = str(engine_version).split(VERSION_SEPARATOR)[0].split(", ")
-    software = list(takewhile(lambda part: "=" not in part, parts))
-    runtime = [part for part in software if not _VERSION.fullmatch(part) and part not in _IGNORED_SERVER_LABELS]
-    return runtime + parts[len(software) :]  # the engine's options, whose values may look like versions
-
-
 def with_earlier_model_hash(requested: RunRecord, stored: RunRecord, weights: Path) -> RunRecord:
     """Adapt the `requested` run settings so that an earlier version's run of a split GGUF model can be resumed.
 
@@ -85,11 +65,6 @@ def with_earlier_model_hash(requested: RunRecord, stored: RunRecord, weights: Pa
     if stored_hash in (None, requested.model.sha256) or stored_hash != file_sha256(weights):
         return requested
     return replace(requested, model=replace(requested.model, sha256=stored_hash))
-
-
-def may_have_misread_samples(stored: RunRecord) -> bool:
-    """Up to format 2, files of samples were read in another way."""
-    return stored.format in (FIRST_FORMAT, 2)
 
 
 def earlier_problems(files: RunFiles, stored: RunRecord, problems: ProblemSet, spec: RunSpec) -> EarlierProblems | None:
@@ -116,7 +91,6 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
     if called and not _may_predate_told_names(files, stored):
         called = set()
 
-    corrected += tuple(problem for problem in same if _was_stricter(problem, before.judged.get(problem.id)))
     corrected += _with_changed_readings(files, [p for p in same if p.id not in judged and p not in corrected], before)
     if not (corrected or judged or called):
         return None
@@ -150,7 +124,7 @@ def _earlier_hashes(problem: Problem) -> Iterator[str]:
 
 
 def hashes_with_other_function(problem: Problem) -> Iterator[str]:
-    """Without a reference, revision 17 of the judge may have called a prompt's formula in place of its function."""
+    """Without a reference, an earlier version may have called a prompt's formula in place of its function."""
     if problem.calls is None or problem.solution is not None:
         return
     if hint_for(problem):  # the model is told this function's name, and the stored answers were not
@@ -160,13 +134,6 @@ def hashes_with_other_function(problem: Problem) -> Iterator[str]:
         calls = replace(problem.calls, function=function)
         preamble = (problem.preamble or "").replace(preamble_for(problem.calls), preamble_for(calls))
         yield replace(problem, calls=calls, preamble=preamble).hash
-
-
-def _was_stricter(problem: Problem, digest: str | None) -> bool:
-    """Whether the stored verdicts come from revision 17 of the judge, which accepted APPS's notation less often."""
-    if all(reading.needs_reference for reading in apps_readings(problem)):
-        return False
-    return digest == verdict_digest(with_apps_readings(problem, needs_reference=True))
 
 
 def _may_predate_told_names(files: RunFiles, stored: RunRecord) -> bool:

@@ -13,7 +13,7 @@ from halo_forge.errors import StoreError, pluralise, quote_path
 from halo_forge.models.messages import as_object
 from halo_forge.models.prompting import CONVERSATION_CONTEXT, MESSAGE_TOKENS
 from halo_forge.runs import step_limit
-from halo_forge.runs.spec import PhaseSpec, RunSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.store import RunFiles, Scope
@@ -59,8 +59,8 @@ class RaisedLimits:
 
     @property
     def follows_context(self) -> bool:
-        """Whether a longer context continues episodes. A training has used them, and rejudging asks no model."""
-        is_allowed = not (self.spec.rejudge or isinstance(self.spec, PhaseSpec))
+        """Whether a longer context continues episodes. Rejudging asks no model."""
+        is_allowed = self.spec.policy.changes_stored_answers and not self.spec.rejudge
         return self.config is not None and bool(self.stored.agent) and is_allowed
 
     @property

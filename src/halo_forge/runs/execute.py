@@ -30,7 +30,7 @@ from halo_forge.runs.narrowing import narrowing_note
 from halo_forge.runs.opened_model import open_model
 from halo_forge.runs.outputs import declare_named_output
 from halo_forge.runs.publish import deliver, mark_unfinished, publish
-from halo_forge.runs.spec import PhaseSpec, RunSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.store import RunStore, Scope
@@ -92,7 +92,7 @@ def _remaining_work(
     ):
         work = ModelWork.of(model, judging, listener, cancel, quotas)
         is_new = spec.fresh or not work.resumption.stored
-        with checking_references(judging, listener) if is_new and not isinstance(spec, PhaseSpec) else nullcontext():
+        with checking_references(judging, listener) if is_new and spec.policy.reviews_set_up else nullcontext():
             yield work
 
 

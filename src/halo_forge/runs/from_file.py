@@ -20,7 +20,6 @@ from halo_forge.problems.samples import RawSample, SampleOptions, count_samples,
 from halo_forge.problems.task_edits import EDITS_FILE, Action
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids
 from halo_forge.runs.counts import Counts
-from halo_forge.runs.earlier_versions import may_have_misread_samples
 from halo_forge.runs.identity import stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
@@ -70,7 +69,7 @@ class FromFile:
         self._files = RunFiles.of(self.output)
         stored = RunRecord() if spec.fresh else started_run(self._files)
         self._stored_file = stored.samples_file
-        self._has_old_format = may_have_misread_samples(stored)
+        self._has_old_format = stored.may_have_misread_samples
         self._options = SampleOptions(Keys.of(spec.key), spec.skip_unknown)
         self._stored_count = self._count_of_last_session()
         self._counted_samples = self._stored_count or CountedSamples.count(

@@ -39,7 +39,6 @@ from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.opened_model import OpenedModel
 from halo_forge.runs.pipeline import missing_requests
 from halo_forge.runs.reuse import ModelChanges
-from halo_forge.runs.spec import PhaseSpec
 from halo_forge.runs.token_limit import generate_or_finish
 from halo_forge.runs.tries import LaterTries
 from halo_forge.runs.work import Session
@@ -240,7 +239,7 @@ class Generation:
             limit,
             self._listener,
             is_chat=self._is_chat,
-            needs_fresh=isinstance(spec, PhaseSpec),
+            needs_fresh=not spec.policy.changes_stored_answers,
         )
         is_cheap = limit <= USUAL_ANSWER_TOKENS or request.source.engine == "scripted"
         if is_cheap or request.solver.agent or self._store.cut:

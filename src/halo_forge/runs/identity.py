@@ -14,11 +14,9 @@ from dataclasses import replace
 from halo_forge.problems.base import ProblemSet
 from halo_forge.runs.digests import verdict_digest
 from halo_forge.store import RunStore
-from halo_forge.store.record import FORMAT, ModelRecord, ProblemsRecord, RunRecord, ShardRecord
+from halo_forge.store.record import FORMAT, VERSION_SEPARATOR, ModelRecord, ProblemsRecord, RunRecord, ShardRecord
 from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Listener, Note
-
-VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 
 
 def stored_settings(settings: RunRecord, problems: ProblemSet, asked: Mapping[str, str] | None = None) -> RunRecord:

@@ -30,7 +30,7 @@ from halo_forge.runs.dependencies import mark_unavailable
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.judging import in_language_of
 from halo_forge.runs.outputs import safe_name
-from halo_forge.runs.spec import RunSpec, TrainingRunSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.store.record import ShardRecord
 from halo_forge.types import SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
@@ -93,7 +93,7 @@ def choose_problems(spec: RunSpec, *, is_preview: bool = False) -> ChosenProblem
         selection = replace(Selection.of(spec.limit, spec.since, spec.until, spec.shuffle), keys=keys)
         problems = load_selected(partial(load_rows, spec.prompts), selection, only)
     problems = mark_unavailable(in_language_of(spec.verifier, problems))
-    if isinstance(spec, TrainingRunSpec):
+    if spec.policy.is_for_training:
         problems = problems.in_training()
     chosen = ChosenProblems(problems, problems, shard=None, shard_settings=ShardRecord())
     if spec.shard is not None:

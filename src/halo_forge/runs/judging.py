@@ -24,7 +24,7 @@ from halo_forge.results.hardware.session import Session, decode_session, encode_
 from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
 from halo_forge.runs.pipeline import Pipeline
-from halo_forge.runs.spec import JudgingSettings, PhaseSpec, ScoreSettings
+from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunFiles, RunStore
 from halo_forge.store.lines import decode_line, intact_lines
@@ -219,7 +219,7 @@ def open_judging(
     if settings.verifier == AUTO:
         problems = mark_unjudgeable(problems, _in_unknown_languages(problems))
     require_tools(problems.problems, settings.verifier)
-    if problems.reading is not None and not isinstance(settings, PhaseSpec):
+    if problems.reading is not None and settings.policy.reviews_set_up:
         for line in problems.reading.lines(problems.name, problems.problems):
             listener(Note(line, kind=NoteKind.READING))
     for line in problems.notes:

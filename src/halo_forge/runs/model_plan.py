@@ -9,12 +9,12 @@ from halo_forge.models.base import Engine, Sampler, capabilities
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import prompt_choice
 from halo_forge.problems import ProblemSet
-from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import plan_episodes
 from halo_forge.runs.identity import problem_hashes
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.planning import Workload
+from halo_forge.runs.stored_run import StoredRun
 from halo_forge.runs.token_limit import HigherLimit, LongerContext
 from halo_forge.store import RunStore
 from halo_forge.store.files import store_errors
@@ -72,13 +72,13 @@ class Planner:
         with store_errors(files.result):
             stored, requested = started_run(files), problem_hashes(problems)
             kept = progress_after_edits(files, stored.problems, requested)
-            earlier = earlier_problems(files, after_edits(stored, requested), problems, spec)
+            run = StoredRun.open(files, after_edits(stored, requested), problems, spec)
             for reopened in self._reopened(stored, problems):
                 kept.judged.discard(reopened.key)
                 kept.waiting.discard(reopened.key)
 
-        if earlier is not None and earlier.are_corrected:
-            keys = ((earlier.renamed.get(name, name), index) for name, index in kept.judged | kept.waiting)
+        if run.corrects_problems:
+            keys = ((run.renamed.get(name, name), index) for name, index in kept.judged | kept.waiting)
             return StoredProgress(waiting=SampleKeys(keys))
         return StoredProgress(waiting=SampleKeys(kept.judged | kept.waiting)) if spec.rejudge else kept
 

@@ -30,7 +30,7 @@ from halo_forge.runs.resume import (
     stored_prompt_revision,
 )
 from halo_forge.runs.solvers import choose_solver
-from halo_forge.runs.spec import PhaseSpec, RunSpec, StageSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import Solver
 from halo_forge.store import RunFiles, Scope
@@ -77,7 +77,7 @@ class ModelRequest:
         few_shot = load_few_shot(spec, chosen.selection, listener)
         solver = choose_solver(spec, listener)
         sampling = solver.sampling(replace(spec.sampling_settings(), few_shot=few_shot))
-        if solver.agent is not None and not isinstance(spec, PhaseSpec):  # all phases need the same context
+        if solver.agent is not None and spec.policy.fits_context_to_tasks:
             in_repository = any(kind_of(problem).is_repository for problem in chosen.selection.problems)
             sampling = replace(sampling, needs_long_context=in_repository)
         if callable(spec.model):  # it does its own sampling, so only a setting that --greedy implies is known
@@ -172,8 +172,7 @@ class ModelRequest:
         sampling = replace(self.sampling, prompt_revision=min(revision, spec.newest_prompt_revision))
         if self.chooses_gap_limit:  # the stored run may have had other problems
             sampling = replace(sampling, max_tokens=stored_gap_limit(outputs) or usual.max_tokens)
-        # A decision chooses the limit for both of its models, and finishes the cut answers of a run that it reuses.
-        former_limit = None if isinstance(spec, StageSpec) else stored_default_limit(spec, outputs)
+        former_limit = stored_default_limit(spec, outputs) if spec.policy.keeps_former_limit else None
         if former_limit is not None:
             sampling = sampling.with_limit(TokenLimit(former_limit, spec.think_budget))
         if self.has_protocols_limit and (stored := limit_of(self.stored_run())) is not None and stored.has_room:

@@ -18,7 +18,6 @@ from halo_forge.models.spending import spending_of
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import costs, identity, reuse
 from halo_forge.runs.dependencies import mark_unjudgeable
-from halo_forge.runs.earlier_versions import with_earlier_model_hash
 from halo_forge.runs.generation import Generation, Quotas
 from halo_forge.runs.inputs import fitting_problems
 from halo_forge.runs.judging import Judging
@@ -29,7 +28,6 @@ from halo_forge.runs.outputs import Outputs, to_human_eval
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.resume import Resumption, stored_source
 from halo_forge.runs.reuse import ModelChanges
-from halo_forge.runs.spec import PhaseSpec, StageSpec
 from halo_forge.runs.token_limit import LongerContext, cannot_finish
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.solvers.episodes import probe
@@ -124,7 +122,8 @@ class ModelWork(RunWork):
     def _cannot_finish(self, model: OpenedModel, store: RunStore) -> bool:
         """Whether the run has cut answers that a higher limit would not finish. The result's advice depends on that."""
         request = model.request
-        if request.solver.agent is not None or isinstance(request.spec, PhaseSpec) or model.engine.info.deterministic:
+        is_final = not request.spec.policy.changes_stored_answers
+        if is_final or request.solver.agent is not None or model.engine.info.deterministic:
             return False
         if (known := store.record.model.cannot_continue) is not None:
             return known
@@ -206,8 +205,6 @@ def _with_failed_set_ups(model: OpenedModel, judging: Judging, listener: Listene
 def _compared_with_stored(model: OpenedModel, requested: RunRecord) -> tuple[RunRecord, ModelChanges]:
     """The `requested` identity with what identifies the weights, and how the model differs from the stored one."""
     stored = model.request.stored_run()
-    if model.gguf_file is not None:
-        requested = with_earlier_model_hash(requested, stored, model.gguf_file)
 
     # --tries gives a base model chat prompts.
     prompts = tuple(reuse.style_differences(stored, requested))
@@ -222,8 +219,8 @@ def _compared_with_stored(model: OpenedModel, requested: RunRecord) -> tuple[Run
 
 
 def _other_address(model: OpenedModel) -> str | None:
-    """The server of a decision's stored samples, if it is another one. A decision finds them by the model's name."""
-    if not isinstance(model.request.spec, StageSpec):
+    """The server of the stored samples, if it is another one and that matters."""
+    if not model.request.spec.policy.doubts_other_address:
         return None
     source = stored_source(model.request.files)
     return None if source == without_home(model.engine.info.source) else source
@@ -251,6 +248,7 @@ def _resumption(model: OpenedModel, requested: RunRecord, problems: ProblemSet, 
         closes_thinking=closes_thinking,
         raised=raised,
         context=LongerContext.of(model.engine, request.spec, problems.problems),
+        gguf_file=model.gguf_file,
     )
     if resumption.higher_limit is not None:
         resumption.check()  # first, because a server is tested with tokens that may cost money

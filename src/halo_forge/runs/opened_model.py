@@ -25,13 +25,12 @@ from halo_forge.models.registry import TORCH_ENGINES, EngineRequest, ModelSource
 from halo_forge.models.sizing import check_before_download, model_size
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.runs import costs, opening_notes
-from halo_forge.runs.earlier_versions import kept_dtype
 from halo_forge.runs.inputs import download_model
 from halo_forge.runs.learned import learned_by
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.planning import engine_request
 from halo_forge.runs.protocol_room import with_room_to_think
-from halo_forge.runs.spec import PhaseSpec, RunSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunStore
 from halo_forge.store.record import ModelRecord
 from halo_forge.types import JSONObject, PromptStyle
@@ -121,8 +120,8 @@ class OpenedModel:
 
         spec = self.request.spec
         may_use_more = spec.gpus is None and self.engine.info.engine in TORCH_ENGINES
-        is_alone = not isinstance(spec, PhaseSpec)  # a training says it once, in its plan
-        if may_use_more and is_alone and (idle := idle_note(cards_per_replica(spec.engine_option) or 1, card_count())):
+        tells_of_idle = may_use_more and spec.policy.reviews_set_up
+        if tells_of_idle and (idle := idle_note(cards_per_replica(spec.engine_option) or 1, card_count())):
             listener(Note(f"note: {idle}"))
 
 
@@ -202,7 +201,7 @@ def _open_engine(request: ModelRequest, first_choice: EngineRequest) -> OpenedMo
 def _with_stored_dtype(request: ModelRequest, choice: EngineRequest) -> EngineRequest:
     if choice.source.engine != "transformers" or choice.options:
         return choice
-    return replace(choice, options=kept_dtype(request.stored_run().model))
+    return replace(choice, options=request.stored_run().model.dtype_option)
 
 
 def _stored_fallback(request: ModelRequest, first_choice: EngineRequest) -> EngineRequest | None:

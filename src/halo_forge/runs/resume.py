@@ -20,10 +20,10 @@ from pathlib import Path
 from halo_forge.errors import JudgedDifferently, StoreError
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import reuse
-from halo_forge.runs.earlier_versions import earlier_problems
 from halo_forge.runs.episode_limits import RaisedLimits
 from halo_forge.runs.judging import with_cluster_of_result
-from halo_forge.runs.spec import GAP_LIMITS, RunSpec, StageSpec
+from halo_forge.runs.spec import GAP_LIMITS, RunSpec
+from halo_forge.runs.stored_run import StoredRun
 from halo_forge.runs.token_limit import HigherLimit, LongerContext, with_limits_of
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
@@ -98,7 +98,6 @@ class Resumption:
     Attributes:
         identity: the requested identity.
         stored: the identity of the `started_run`, as read before the run is locked.
-        earlier: the stored problems, if an earlier version stored them.
         other_differences: further differences from the stored run, which the caller has found.
         renamed: the current id for each stored id that has changed.
         corrects_problems: whether this version reads the problems differently from the one that stored the run.
@@ -119,22 +118,23 @@ class Resumption:
         closes_thinking: bool = False,
         raised: RaisedLimits | None = None,
         context: LongerContext | None = None,
+        gguf_file: Path | None = None,
     ) -> None:
-        self.output, self.identity, self.spec = output, identity, spec
+        self.output, self.spec = output, spec
         self.other_differences = changes
         files = RunFiles.of(output)
         with store_errors(output):
             files.require_regular_files()
             self.stored = RunRecord() if spec.fresh else after_edits(started_run(files), identity.problems)
-            self.earlier = earlier_problems(files, self.stored, problems, spec)
+            self._run = StoredRun.open(files, self.stored, problems, spec)
             self.longer_context = context if context and any(stored_samples(files, context.continues)) else None
 
-        self.renamed: Mapping[str, str] = {} if self.earlier is None else self.earlier.renamed
-        self.corrects_problems = self.earlier is not None and self.earlier.are_corrected
+        self.identity = self._run.with_stored_model_hash(identity, gguf_file)
+        self.renamed, self.corrects_problems = self._run.renamed, self._run.corrects_problems
         self.rejudges = spec.rejudge or self.corrects_problems
         self.raised = raised or RaisedLimits(self.stored, spec)
         self.higher_limit = HigherLimit.between(
-            self.stored, identity, problems.problems, closes_thinking=closes_thinking
+            self.stored, self.identity, problems.problems, closes_thinking=closes_thinking
         )
 
     def _continues(self, sample: Sample) -> bool:
@@ -158,7 +158,7 @@ class Resumption:
             rejudge=self.rejudges,
             renamed=self.renamed,
             retry_refused=self.spec.retry_refused,
-            scope=None if isinstance(self.spec, StageSpec) else requested,
+            scope=None if self.spec.policy.retries_unrequested else requested,
             continues=self._continues if self.raised.may_continue or finishes_answers else None,
             start_of=self._start_of if finishes_answers else None,
             on_verdict=on_verdict,
@@ -224,12 +224,12 @@ class Resumption:
 
     def _check_same_texts(self, files: RunFiles, stored: RunRecord, requested: RunRecord) -> ProblemsRecord:
         """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
-        hashes = stored.problems if self.earlier is None else self.earlier.hashes
-        binding = self._binding_hashes(files, hashes or ProblemsRecord(), requested.problems)
+        hashes = ProblemsRecord() if self._run.has_other_problems else self._run.converted or stored.problems
+        binding = self._binding_hashes(files, hashes, requested.problems)
         there = replace(stored, problems=binding)
 
         changes = [*self.other_differences, *reuse.text_changes(there, requested)]
-        if hashes is None:
+        if self._run.has_other_problems:
             can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
             advice = "; if only the tests in their file changed, --rejudge keeps the texts" if can_rejudge else ""
             changes.insert(0, f"other problems{advice}")
@@ -241,7 +241,7 @@ class Resumption:
     def _output_for_temperature(self, stored: RunRecord, requested: RunRecord) -> Path | None:
         """A name beside the stored run for a run with another temperature."""
         temperature = requested.sampling.temperature
-        if type(self.spec) is not RunSpec or temperature is None or temperature == stored.sampling.temperature:
+        if not self.spec.policy.is_own_command or temperature in (None, stored.sampling.temperature):
             return None
         return self.output.with_name(f"{self.output.name.removesuffix('.json')}-t{temperature:g}.json")
 

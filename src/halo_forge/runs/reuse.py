@@ -18,7 +18,6 @@ from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.models.directories import Checkpoint, has_whole_weights
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.runs.digests import single_reading_digests, verdict_digest
-from halo_forge.runs.earlier_versions import settings_in_version
 from halo_forge.runs.identity import prompt_hash
 from halo_forge.sandbox.base import comparable_tier
 from halo_forge.store.identity import differences
@@ -201,6 +200,6 @@ def _generation_settings(run: RunRecord, states_engine_settings: bool) -> JSONOb
         settings["model"] = {
             "engine": GGUF_ENGINES[0] if model.engine in GGUF_ENGINES else model.engine,  # `auto` may switch them
             **(weights if model.sha256 else {"name": model.name}),
-            "runs as": model.runs_as if states_engine_settings else settings_in_version(model.engine_version),
+            "runs as": model.runs_as if states_engine_settings else model.settings_in_version,
         }
     return settings

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import fields, replace
 from datetime import date
 from os.path import expanduser
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import AfterValidator, Field, field_validator, model_validator
 
@@ -52,6 +52,7 @@ from halo_forge.runs.fields import (
     path_or_rows,
     several,
 )
+from halo_forge.runs.policy import RunPolicy
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
 from halo_forge.types import Feedback, LimitOverrides, Limits, Prices, Problem, PromptStyle
 from halo_forge.types.thinking import THINKING_TOKENS
@@ -95,6 +96,8 @@ _CONVERTED_FIELDS = ("protocol", "few_shot", "tries")  # `SamplingSettings` has 
 
 class JudgingSettings(Settings, VerdictSettings, frozen=True):
     """The settings that affect verdicts, and the sandbox or cluster that judges. ``None`` means the default."""
+
+    policy: ClassVar[RunPolicy] = RunPolicy()
 
     time_limit: Annotated[float | None, between(0.1, 3600, "seconds of CPU time")] = None
     memory_limit: Annotated[int | None, between(16, 1_048_576, "MB")] = None
@@ -447,7 +450,7 @@ class RunSpec(RunSettings, frozen=True):
         has_secrets = self.request_field or self.header or self.cluster or any(sign in str(self.model) for sign in "@?")
         if (
             has_secrets
-            or type(self) is not RunSpec
+            or not self.policy.is_own_command
             or not (isinstance(self.model, str) and isinstance(self.prompts, str))
         ):
             return None
@@ -481,31 +484,6 @@ def _as_options(name: str, value: Any) -> list[str]:
     else:
         values = [str(value)]
     return [f"{option_of(name)}={one}" for one in values]
-
-
-class StageSpec(RunSpec, frozen=True):
-    """One stage of a decision. Its ``--retry-refused`` also reopens the samples that only later stages request."""
-
-
-class PhaseSpec(RunSpec, frozen=True):
-    """A phase of a training. Its seed is derived, so it is left out if a teacher's server refuses it."""
-
-    whole_completions: bool = False
-
-    def chosen_sampling(self) -> dict[str, str]:
-        chosen = super().chosen_sampling()
-        return {name: option for name, option in chosen.items() if name not in ("seed", "whole_completions")}
-
-
-class TrainingRunSpec(PhaseSpec, frozen=True):
-    """A run whose samples a model learns from. Its problems get `Problem.for_training`."""
-
-
-class ChatTestSpec(PhaseSpec, frozen=True):
-    """A test in a training with ``--tries``. Even with one try, a base model gets that training's chat prompts."""
-
-    def sampling_settings(self) -> SamplingSettings:
-        return replace(super().sampling_settings(), needs_chat="--tries")
 
 
 __getattr__ = _compat.moved_names(__name__)

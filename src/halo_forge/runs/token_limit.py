@@ -16,7 +16,7 @@ from halo_forge.models.base import ContinuesAnswers, Engine, GenerationRequest, 
 from halo_forge.models.token_limit import TokenLimit
 from halo_forge.results.token_limits import limit_of
 from halo_forge.runs.pipeline import generate_requested
-from halo_forge.runs.spec import PhaseSpec, RunSpec, StageSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import RunFiles, Scope
 from halo_forge.store.record import RunRecord
@@ -105,10 +105,10 @@ class LongerContext:
 
     @classmethod
     def of(cls, engine: Engine | Sampler | None, spec: RunSpec, problems: Iterable[Problem]) -> LongerContext | None:
-        """``None`` if nothing may continue. Trainings and decisions have used theirs, and rejudging asks nobody."""
+        """``None`` if nothing may continue. Rejudging asks no model."""
         if engine is None or not capabilities(engine).fills_context:
             return None
-        if spec.rejudge or spec.fresh or isinstance(spec, PhaseSpec | StageSpec):
+        if spec.rejudge or spec.fresh or not spec.policy.follows_server_context:
             return None
         return cls(capabilities(engine).context, Scope({problem.id for problem in problems}, spec.samples_each))
 

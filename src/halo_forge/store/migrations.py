@@ -1,17 +1,24 @@
 """Adds to the record of an earlier release what that release did not write. It runs when a record is read.
 
 The numbers here are history, so they don't follow today's defaults. Hashes can't be converted without the problems or
-the model that they stand for; `halo_forge.runs.earlier_versions` does that when a run is resumed.
+the model that they stand for; `halo_forge.runs.stored_run` does that when a run is opened.
 """
 
 from __future__ import annotations
+
+import re
+from itertools import takewhile
 
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
 FIRST_FORMAT = 1  # it has no number in its files, and one hash for all problems
+FORMATS_WITH_MISREAD_SAMPLES = (FIRST_FORMAT, 2)  # they read files of samples in another way
 _TOKENS_IN_1_2 = 512
 _AGENT_TOKENS_IN_1_2 = 4096
+_VERSION = re.compile(r"(?!config\.ini )(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8", but no hash
+# LM Studio was recorded as "unknown", and so was Ollama if its model came from another registry.
+_IGNORED_SERVER_LABELS = ("server: Ollama", "server: LM Studio", "server: unknown")
 
 
 def upgraded_run(run: JSONObject) -> JSONObject:
@@ -21,6 +28,14 @@ def upgraded_run(run: JSONObject) -> JSONObject:
 
 def upgraded_sampling(sampling: JSONObject) -> JSONObject:
     return {"prompt_revision": FIRST_PROMPT_REVISION, **sampling}
+
+
+def settings_in_version(engine_version: str) -> list[str]:
+    """`ModelInfo.runs_as` of a run or a plug-in that predates it: "cpu float32" in "4.57, torch 2.8, cpu float32"."""
+    parts = engine_version.split(", ")
+    software = list(takewhile(lambda part: "=" not in part, parts))
+    runtime = [part for part in software if not _VERSION.fullmatch(part) and part not in _IGNORED_SERVER_LABELS]
+    return runtime + parts[len(software) :]  # the engine's options, whose values may look like versions
 
 
 def _limit_origin(run: JSONObject) -> str | None:

@@ -16,6 +16,7 @@ from halo_forge.store.sections import KEEPS_KEY, Section
 from halo_forge.types import JSONObject, PromptStyle
 
 FORMAT = 6  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
+VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 
 LimitOrigin = Literal["default", "former_default", "chosen"]
 """A run that version 1.2 has started keeps that version's default. An option, a protocol or the set may choose."""
@@ -60,6 +61,17 @@ class ModelRecord(Section):
     def weights_gb(self) -> float | None:
         """The most GPU memory that an engine has reported for the weights."""
         return max(filter(None, (device.get("weights_gb") for device in self.devices)), default=None)
+
+    @property
+    def settings_in_version(self) -> list[str]:
+        """The engine's settings as its first version shows them, to compare with a record that lacks `runs_as`."""
+        return migrations.settings_in_version(str(self.engine_version).split(VERSION_SEPARATOR)[0])
+
+    @property
+    def dtype_option(self) -> dict[str, str]:
+        """The option that keeps the data type on a GPU. For transformers, that depends on the release and the card."""
+        device, _, dtype = " ".join(self.runs_as or self.settings_in_version).partition(" ")
+        return {"dtype": dtype} if (self.engine, device) == ("transformers", "cuda") else {}
 
     def with_findings(self, other: ModelRecord) -> Self:
         """This model, with what another session or shard has found out about it."""
@@ -270,6 +282,11 @@ class RunRecord(Section):
     def is_ours(self) -> bool:
         """Whether halo-forge wrote the result. Only then does the absence of a setting or a caveat mean anything."""
         return self.halo_forge is not None
+
+    @property
+    def may_have_misread_samples(self) -> bool:
+        """Whether the file of samples has to be read again, although it is unchanged."""
+        return self.format in migrations.FORMATS_WITH_MISREAD_SAMPLES
 
     @property
     def lists_tools(self) -> bool:

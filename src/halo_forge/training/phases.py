@@ -43,10 +43,9 @@ from halo_forge.results.hardware.session import Session, encode_session
 from halo_forge.results.schema import ProblemCount, Result, TryCount
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import TaskProcess
-from halo_forge.runs.earlier_versions import kept_dtype
 from halo_forge.runs.learned import learned_at, record_learned
 from halo_forge.runs.publish import STOPPED_EARLY_NOTE
-from halo_forge.runs.spec import ChatTestSpec, PhaseSpec, RunSpec, TrainingRunSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import started_run, stored_record
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
@@ -66,6 +65,7 @@ from halo_forge.training.job import (
 )
 from halo_forge.training.merged import was_dropped_since
 from halo_forge.training.micro_batches import Attempt
+from halo_forge.training.phase_specs import ChatTestSpec, PhaseSpec, TrainingRunSpec
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.rounds import Rounds
 from halo_forge.training.teacher import Teacher, asked_with, for_teacher, teacher_errors
@@ -354,7 +354,7 @@ class PhaseRunner:
             settings["fresh"], started = True, RunRecord()
         if not started and (base := self._base_on_fallback()) is not None:
             settings.setdefault("engine", _FALLBACK_ENGINE)
-            if dtype := kept_dtype(base):  # another type would count as an effect of the training
+            if dtype := base.dtype_option:  # another type would count as an effect of the training
                 settings.setdefault("engine_option", dtype)
         settings["model"] = as_model_name(self.process.switch_to(model, self.as_gguf))
         self._execute(settings, sampling.samples, output, rounds, for_training=for_training, rejudge=is_outdated)

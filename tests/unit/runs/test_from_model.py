@@ -17,10 +17,11 @@ from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource
 from halo_forge.problems import load_problems
 from halo_forge.runs import opened_model, opening_notes
 from halo_forge.runs.execute import execute
+from halo_forge.runs.experiments.stage_spec import StageSpec
 from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import open_judging
 from halo_forge.runs.model_request import ModelRequest
-from halo_forge.runs.spec import RunSpec, StageSpec
+from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.prompts import longest_prompt
 from halo_forge.store import RunStore
 from halo_forge.tasks.base import SetUp

@@ -22,7 +22,7 @@ from halo_forge.models.directories import short_name
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
 from halo_forge.runs.publish import STOPPED_EARLY_NOTE
-from halo_forge.runs.spec import PhaseSpec, RunSettings, RunSpec
+from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_document, encode_judged
 from halo_forge.store.ownership import declare
@@ -35,6 +35,7 @@ from halo_forge.training.examples import Example, write_examples
 from halo_forge.training.gguf_export import Exporter
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.outputs import raft_outputs
+from halo_forge.training.phase_specs import PhaseSpec
 from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import ONE_TRY, RULES_REVISION, CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.raft import loop

@@ -28,13 +28,14 @@ from halo_forge.results.caveats import caveats_of, is_about_later_tries
 from halo_forge.results.revisions import revisions_of
 from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCount, TokenCount
 from halo_forge.runs.child import execute_in_child
-from halo_forge.runs.earlier_versions import earlier_problems
+from halo_forge.runs.experiments.stage_spec import StageSpec
 from halo_forge.runs.inputs import ChosenProblems, id_file
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.outputs import safe_name, write_file
 from halo_forge.runs.resume import start_over, stored_source
 from halo_forge.runs.reuse import is_asked_alike, is_judged_alike
-from halo_forge.runs.spec import RunSpec, StageSpec
+from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.stored_run import StoredRun
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
@@ -166,8 +167,7 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
 
 def _has_same_prompts(run: RunFiles, identity: RunRecord, spec: RunSpec, problems: ProblemSet) -> bool:
     """Resuming a copy checks everything else, but only the prompts of the first look."""
-    older = earlier_problems(run, identity, problems, spec)
-    stored = older.hashes if older and older.hashes else identity.problems
+    stored = StoredRun.open(run, identity, problems, spec).problems
     had_tests = {line.get("id") for line in intact_lines(run.problems, decode_line) if line.get("tests")}
 
     asked = {}

@@ -1,0 +1,20 @@
+"""The settings of the runs that make up a decision, and how they differ from those of ``benchmark run``."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from halo_forge.runs.policy import RunPolicy
+from halo_forge.runs.spec import RunSpec
+
+
+class StageSpec(RunSpec, frozen=True):
+    """One model's samples for one stage of a decision."""
+
+    policy: ClassVar[RunPolicy] = RunPolicy(
+        is_own_command=False,
+        follows_server_context=False,  # earlier stages have used the answers
+        keeps_former_limit=False,  # a decision chooses one limit for both of its models
+        retries_unrequested=True,  # later stages request the other samples
+        doubts_other_address=True,  # a decision finds stored samples by the model's name
+    )
