@@ -17,7 +17,8 @@ demo: $(VENV)/installed
 
 # The tests of a file share what takes long to make. Files come in their order, which leaves short ones for the end.
 # CI sets CHECK_SUITE: a skip that is not on the list fails, and the heaviest files are printed.
-PYTEST := $(BIN)/pytest -n auto --dist loadfile --no-loadscope-reorder $(if $(CHECK_SUITE),--strict-skips --heaviest 15)
+PYTEST_OPTIONS := -n auto --dist loadfile --no-loadscope-reorder $(if $(CHECK_SUITE),--strict-skips --heaviest 15)
+PYTEST := $(BIN)/pytest $(PYTEST_OPTIONS)
 
 # The quick unit tests, and a real path of every feature and language. tests/selections.toml has the choice.
 test: $(VENV)/installed-dev
@@ -84,14 +85,56 @@ mutants: $(VENV)/installed-dev
 	@$(PIP) install -qq --constraint constraints.txt 'mutmut==3.10.*'
 	$(BIN)/python -m tools.mutants $(MUTANTS)
 
-# Every test, with the engines last as in test-all. Verdicts must be the same without what makes judging quicker.
-nightly: $(VENV)/installed-dev test-vllm-cuda
-	$(PYTEST) -m "not engines"
-	HALO_FORGE_SPEEDUPS=off $(PYTEST) tests/golden tests/hostile
+# What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
+# .github/workflows/nightly.yml has the same list.
+NIGHTLY := limits unit verdicts properties contract disturbed e2e plain-programs plain-rest \
+	engines-contract engines-rest installs extras servers
+nightly: $(NIGHTLY:%=nightly-%)
+.PHONY: $(NIGHTLY:%=nightly-%)
+
+ONLY_NIGHTLY := $(PYTEST) -m "nightly and not engines"
+DISTURBED := tests/e2e/test_disturbed_runs.py tests/e2e/test_containers.py
+PROGRAMS := tests/golden/test_verdicts.py tests/golden/test_program_verdicts.py
+ignoring = $(1:%=--ignore %)
+
+nightly-limits: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load tests/unit/models
+nightly-unit: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) tests/unit --ignore tests/unit/models
+nightly-verdicts: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) tests/golden tests/hostile
+nightly-disturbed: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(DISTURBED)
+nightly-e2e: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) tests/e2e $(call ignoring,$(DISTURBED))
+
+# It also takes any new folder of tests, so that none is forgotten.
+nightly-contract: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) tests $(call ignoring,$(addprefix tests/,unit golden hostile e2e property))
+
+# With this selection, the property tests of CI draw new examples too.
+nightly-properties: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) tests/property
+	$(PYTEST) -m "hypothesis and not nightly and not engines"
+
+# Verdicts must be the same without what makes judging quicker.
+nightly-plain-programs: $(VENV)/installed-dev
+	HALO_FORGE_SPEEDUPS=off $(PYTEST) --dist load $(PROGRAMS)
+nightly-plain-rest: $(VENV)/installed-dev
+	HALO_FORGE_SPEEDUPS=off $(PYTEST) tests/golden tests/hostile $(call ignoring,$(PROGRAMS))
+
+# The engines get their own environment, because some of the other tests need them to be absent.
+nightly-engines-contract: ENGINE_TESTS := tests/contract
+nightly-engines-rest: ENGINE_TESTS := tests --ignore tests/contract
+nightly-engines-contract nightly-engines-rest:
+	$(MAKE) engines VENV=$(VENV)/engines
+	$(VENV)/engines/bin/pytest $(PYTEST_OPTIONS) -m "nightly and engines" $(ENGINE_TESTS)
+
+nightly-installs: test-vllm-cuda
 	PYTHON=$(PYTHON) .ci/installs --trainers
-	$(MAKE) engines
-	$(PYTEST) -m engines
-	$(MAKE) test-extras test-servers
+nightly-extras: test-extras
+nightly-servers:
+	$(MAKE) test-servers VENV=$(VENV)/engines
 
 # Ruff's cache does not notice that an imported module has moved, which changes the order of imports.
 check: $(VENV)/installed-dev

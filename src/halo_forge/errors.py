@@ -245,7 +245,7 @@ def require_linux() -> None:
     if not sys.platform.startswith("linux"):
         raise SandboxError(
             "running programs needs Linux; use the command halo-forge, which starts a container by itself, or run "
-            "your Python in a Linux VM or container (docs/reference/container.md)"
+            "your Python in a Linux VM or container (see halo-forge manual container)"
         )
 
 

@@ -23,6 +23,11 @@ from typing import Literal
 Shell = Literal["sh", "cmd", "powershell"]
 HOST_VARIABLE = "HALO_FORGE_HOST"
 PACKAGES_VARIABLE = "HALO_FORGE_CONTAINER_PACKAGES"
+
+# Parts of our container's image; see `halo_forge._util.image_parts`.
+LANGUAGE_PARTS = ("cpp", "rust", "go", "java", "node", "csharp", "php")
+ALL_TOOLS = (*LANGUAGE_PARTS, "clang", "mingw", "cmake", "git")  # for a user's command, which may run any of them
+
 PATH_MARKS = ("scripted:", "@", "")  # what may stand before the path in an option's value
 
 _SHELLS: dict[str, Shell] = {

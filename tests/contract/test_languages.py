@@ -10,10 +10,12 @@ from halo_forge.data.from_repo.commits.change import LEXERS
 from halo_forge.problems.code_prompts import requested_unknown_language
 from halo_forge.problems.registry import load_rows
 from halo_forge.training.exporting.rows import _completed_program
-from halo_forge.types import Language, Problem
+from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm
 from halo_forge.types.languages import Syntax
 from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS
+from halo_forge.verifiers.verdict import judge
 from support.judging import Judges, read_answer
+from support.language_tasks import TASKS
 
 COMPILED = [language for language in Language if language is not Language.PYTHON]
 PARTS = {
@@ -64,6 +66,32 @@ def test_a_requested_function_needs_no_main(language: Language, judges: Judges) 
     assert not passes(judges, language, PARTS[language], prompt="Write a program that doubles 2, using a function.")
 
 
-def test_a_new_language_needs_only_its_record_and_its_module() -> None:
+SHAPES = {
+    "fenced": "```{tag}\n{code}```",
+    "without a tag": "```\n{code}```",
+    "bare": "{code}",
+    "bare in prose": "Here is the function:\n\n{code}\nIt calls itself until the number is zero.",
+    "with an example": "```{tag}\n{code}```\n\nCall it like this:\n\n```{tag}\n{example}```",
+    "completion": "{body}",
+    "completion that runs on": "{body}\n{example}",
+}
+
+
+@pytest.mark.repeats(len(SHAPES))
+@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("language", list(reversed(Language)))  # the newest first, so that CI has it
+def test_an_answer_of_each_usual_shape_gets_its_verdict(language: Language, shape: str, judges: Judges) -> None:
+    task = TASKS[language]
+    problem = Problem("p", task.prompt, language, tests=task.tests, entry_point="total", prompt_is_code=True)
+    form = SampleForm.COMPLETION if shape.startswith("completion") else SampleForm.SOLUTION
+
+    for base, outcome in (("0", Outcome.ACCEPTED), ("1", Outcome.WRONG_ANSWER)):
+        body = task.body.replace("BASE", base)
+        text = SHAPES[shape].format(tag=language, code=task.prompt + body, body=body, example=task.example)
+        verdict = judge(judges.verifier(language, Limits()), problem, Sample("p", 0, text, form))
+        assert verdict.outcome is outcome, verdict.detail
+
+
+def test_the_recipe_for_a_new_language_is_enough() -> None:
     command = [sys.executable, "-m", "pytest", "-p", "support.new_language", "-k", "perl", __file__]
-    assert "3 passed" in subprocess.run(command, capture_output=True, text=True, check=False).stdout
+    assert "10 passed" in subprocess.run(command, capture_output=True, text=True, check=False).stdout

@@ -12,6 +12,7 @@ import re
 import select
 import socket
 import time
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -103,18 +104,21 @@ def host_is_unchanged(judges: Judges) -> Iterator[None]:
     assert [pid for pid in new - compilers if not is_zygote(pid)] == []  # a new one may replace one that a case spoilt
     assert _survivors().keys() <= others.keys(), _survivors()
     assert list(_dropped_files()) == []
-    # A new user id stays locked.
-    assert _descriptors() <= descriptors + 1 + ZYGOTE_DESCRIPTORS * len(new) + COMPILER_PIPES * len(compilers)
+
+    allowed = 1 + ZYGOTE_DESCRIPTORS * len(new) + COMPILER_PIPES * len(compilers)  # a new user id stays locked
+    now = _descriptors()
+    assert now.total() <= descriptors.total() + allowed, f"opened: {now - descriptors}; closed: {descriptors - now}"
 
 
-def _descriptors() -> int:
-    """Those of this process, apart from the one lock that it keeps on the cached files of each toolchain."""
+def _descriptors() -> Counter[str]:
+    """What this process has open, apart from the one lock that it keeps on the cached files of each toolchain."""
     targets = []
     for link in Path("/proc/self/fd").iterdir():
         with suppress(FileNotFoundError):  # it was closed meanwhile
             targets.append(link.readlink())
     toolchains = cache.cache_path("toolchains", "").parent.resolve()
-    return len(targets) - len({target for target in targets if target.is_relative_to(toolchains)})
+    locks = {target for target in targets if target.is_relative_to(toolchains)}
+    return Counter(map(str, targets)) - Counter(map(str, locks))
 
 
 def _is_resident_compiler(pid: int) -> bool:

@@ -1,4 +1,4 @@
-"""A plug-in for pytest that adds Perl as CONTRIBUTING.md describes it: one record, and one module with its tools."""
+"""A plug-in for pytest that adds Perl as CONTRIBUTING.md describes it: a record, a module, and an example."""
 
 import re
 import sys
@@ -8,17 +8,26 @@ from halo_forge.types.languages import Language, LanguageInfo
 
 # This stands for a line in the enum, and has to run before any module derives a table from the records.
 PERL = str.__new__(Language, "perl")
-vars(PERL).update(_name_="PERL", _value_="perl", info=LanguageInfo("Perl", "pl", comment="#", is_interpreted=True))
+INFO = LanguageInfo("Perl", "pl", comment="#", is_interpreted=True, function_keyword="sub")
+vars(PERL).update(_name_="PERL", _value_="perl", info=INFO)
 Language._member_names_.append("PERL")
 Language._member_map_["PERL"] = Language._value2member_map_["perl"] = PERL
 languages.NAMES["perl"] = languages.NAMES["pl"] = languages.LANGUAGE_BY_EXTENSION["pl"] = PERL
 sys.modules["halo_forge.verifiers.languages.perl"] = sys.modules[__name__]
 
-from halo_forge.answers.braces import Lexer  # noqa: E402
+from halo_forge.answers.braces import LEXERS, Lexer  # noqa: E402
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames  # noqa: E402
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool  # noqa: E402
+from support.language_tasks import TASKS, Task  # noqa: E402
 
-LEXER = Lexer(r"#[^\n]*", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")
+LEXER = LEXERS[PERL] = Lexer(r"#[^\n]*", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")
+
+TASKS[PERL] = Task(
+    "sub total {\n",
+    "total(3) == 6 or die;",
+    "total(1) == 9 or die;\n",
+    "    my ($n) = @_;\n    return $n == 0 ? BASE : $n + total($n - 1);\n}\n",
+)
 
 
 def _join(parts: ProgramParts) -> Program:

@@ -33,3 +33,10 @@ def test_few_files_outside_the_tasks_know_the_built_in_kinds() -> None:
     source = Path(halo_forge.__file__).parent
     asking = [path.name for path in source.rglob("*.py") if source / "tasks" not in path.parents and asks(path)]
     assert len(asking) <= 8, asking
+
+
+def test_only_two_modules_know_how_earlier_versions_hashed_a_run() -> None:
+    source = Path(halo_forge.__file__).parent
+    statement = "from halo_forge.runs.earlier_versions import"
+    importers = {file.relative_to(source).as_posix() for file in source.rglob("*.py") if statement in file.read_text()}
+    assert importers == {"runs/stored_run.py", "training/raft/execute.py"}

@@ -250,20 +250,20 @@ def read_text(stream: ByteStream, source: Source) -> str:
 
 
 def read_toml(path: str, manual: str) -> dict[str, Any]:
-    """Parse a user's TOML file. Errors point to the documentation page `manual` for an example."""
+    """Parse a user's TOML file. Errors name the command `manual`, which prints an example."""
     source = Source(path, UserError)
     with open_file(path, source, wanted="a TOML file", extension=".toml") as stream:
         text = read_text(stream, source).removeprefix("\ufeff")
     try:
         return tomllib.loads(text)
     except (tomllib.TOMLDecodeError, RecursionError) as error:
-        raise source.invalid(f"not TOML: {error}; {manual} has an example") from None
+        raise source.invalid(f"not TOML: {error}; '{manual}' has an example") from None
 
 
 def read_document(stream: ByteStream, source: Source) -> Any:
     """The one value of a file in YAML, TOML or JSON, as its extension says."""
     if source.name.endswith(".toml"):
-        return read_toml(source.name, "docs/reference/formats.md")
+        return read_toml(source.name, "halo-forge manual formats")
     text = read_text(stream, source).removeprefix("\ufeff")
     return _parse_yaml(text, source) if _YAML_EXTENSION.search(source.name) else _parse_json(text, source)[0]
 

@@ -25,8 +25,6 @@ PROGRAMS = {
     "php": ("php",),
     **{name: (name,) for name in ("cmake", "git", "uv", "pnpm", "yarn")},
 }
-LANGUAGES = ("cpp", "rust", "go", "java", "node", "csharp", "php")
-ALL_TOOLS = (*LANGUAGES, "clang", "mingw", "cmake", "git")  # for a user's command, which may run any of them
 _BUILDS_ON = {"clang": "cpp", "mingw": "cpp", "cmake": "cpp", "pnpm": "node", "yarn": "node"}
 
 

@@ -18,7 +18,7 @@ from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, Repos
 from halo_forge.errors import UserError, first_few, options_to_keywords, quote_path, reword_options_in_errors
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.messages import without_none
-from halo_forge.report.caveat_text import Severity, lines_of
+from halo_forge.report.caveat_text import lines_of
 from halo_forge.report.notebook import open_display
 from halo_forge.results import load_results
 from halo_forge.results.caveats import caveats_of
@@ -30,6 +30,7 @@ from halo_forge.runs.spec import RunSettings, RunSpec, SampleFileSettings
 from halo_forge.training.exporting.spec import DataExport, ExportSettings, ExportSpec
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.spec import FullSettings, FullSpec, RaftSettings, RaftSpec, SftSettings, SftSpec
+from halo_forge.types.caveat_kinds import Severity
 from halo_forge.types.events import Event, Finished, Listener, Note
 from halo_forge.types.plan import DryRun
 

@@ -13,12 +13,11 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from halo_forge._util.image_parts import ALL_TOOLS
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS, discard_output
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 from halo_forge.cli.typer_adapter import ARGUMENTS_KEY, Command, LazyCommands
 from halo_forge.errors import MISSING_PROMPTS, Cancelled, HaloForgeError, TooFewProblems, UserError
-from halo_forge.host import with_line_continuations
+from halo_forge.host import ALL_TOOLS, with_line_continuations
 from halo_forge.version import __version__
 
 # Find ClickException by name: older versions of typer raise click's class, and newer ones their own copy.
@@ -73,6 +72,7 @@ _COMMANDS = {
     "halo-forge": {
         "view": Command("tools.ViewOptions", "view:run_view", needs_linux=False, is_native=True),
         "serve": Command("serve.ServeOptions", "serve:run_server", parts=(*ALL_TOOLS, "serve")),
+        "manual": Command("tools.ManualOptions", "manual:run_manual", needs_linux=False, is_native=True),
         "cache": Command("tools.CacheOptions", "cache:run_cache"),
         "doctor": Command(
             "tools.DoctorOptions", "doctor:run_doctor", parts=None, on_host="doctor_container:check_container"
@@ -87,7 +87,7 @@ _GROUP_HELP = {
     "models": "See, fetch and export models.",
     "verifiers": "See what can be judged on this machine.",
 }
-_POSITIONS = {"benchmark": -1, "serve": 1, "cache": 2}  # in the help, relative to all other commands at 0
+_POSITIONS = {"benchmark": -1, "serve": 1, "cache": 2, "manual": 3}  # in the help, relative to all other commands at 0
 
 
 class _Group(TyperGroup):

@@ -153,7 +153,7 @@ def verdict(python: str | None = None, **problem: Any) -> Scorer:
         reply = state.output.completion
         row = {"task_id": str(state.sample_id), **problem, **state.metadata}
         if not has_tests(row):  # without tests, every answer that compiles would pass
-            raise UserError(f"the metadata of sample {state.sample_id} has no tests (docs/reference/formats.md)")
+            raise UserError(f"the metadata of sample {state.sample_id} has no tests (see halo-forge manual formats)")
         (result,) = await judge.abatch([reply], [row])
         details = {"answer": reply, "explanation": result.detail, "metadata": {"outcome": result.outcome.value}}
         if result.score is None:  # not the model's failure

@@ -23,7 +23,7 @@ from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, runs_on_this_c
 from halo_forge.models.gpu import STRIX_HALO, MachineGpu, TorchStatus, Vendor, machine_gpu, try_torch
 from halo_forge.models.packages import not_installed
 
-MANUAL = "docs/reference/engines.md"
+MANUAL = "halo-forge manual engines"
 _PYPI_CUDA = (13, 0)
 _OLDEST_CUDA = (12, 0)  # older drivers run no build of torch 2.9
 _OLDEST_CAPABILITY = (7, 5)  # a T4. CUDA 13 has dropped older cards
@@ -163,7 +163,7 @@ def unused_gpu_warning(sampler: Engine | Sampler, is_usable: Callable[[], bool])
     if sampler.info.engine not in GGUF_ENGINES:
         return torch_on_cpu_warning(subject)
     platform = "CUDA" if gpu.vendor is Vendor.NVIDIA else "ROCm"
-    advice = f"put the llama-server of a {platform} or Vulkan build of llama.cpp on the PATH ({MANUAL})"
+    advice = f"put the llama-server of a {platform} or Vulkan build of llama.cpp on the PATH (see {MANUAL})"
     return _warning(gpu, subject, f"to use it, {advice}")
 
 

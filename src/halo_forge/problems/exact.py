@@ -81,7 +81,7 @@ def to_problem(record: Record, source: Source) -> Problem:
         fields = checked(ExactRecord, record, source)
         if not fields.prompt.strip() and fields.suffix is None:
             raise ValueError("'prompt' is empty; write the task")
-        if fields.language is None and fields.project is None:
+        if fields.language is None and record.data.get("project") is None:
             raise ValueError(f"'language' is missing; add one of: {', '.join(Language)}")
 
         if fields.cases and any(case.model_fields_set & _CALL_KEYS for case in fields.cases):

@@ -123,7 +123,7 @@ class FindingCollector:
             self.unread_keys.add(key)
             if not self._form.is_published and _has_needed_code(key, data.get(key), problem):
                 what = f"the key {quote(key)}, which is not read, though it defines a name that the tests use"
-                advice = "if the model or the tests need that code, write a loader (docs/guide/your-own-problems.md)"
+                advice = "if that code is needed, write a loader (see halo-forge manual your-own-problems)"
                 self._ids_by_finding[FileFinding("unread_key", what, advice)].add(problem.id)
 
         self._keys_with_remarks.update(key for key in self._form.remarks if data.get(key))
@@ -172,10 +172,10 @@ class FindingCollector:
         has_more = any(test not in (problem.tests or "") for test in asserts_in(record.data[key]))
         if is_test_key_name(key) or is_test_file(key) or has_more or inner:
             path = key if inner is None else f"{key}.{inner}"
-            advice = f"if it holds tests, add --key {shell_quote(f'tests={path}')} (docs/reference/formats.md)"
+            advice = f"if it holds tests, add --key {shell_quote(f'tests={path}')} (see halo-forge manual formats)"
             return FileFinding("unread_key", what + _NO_TESTS_WARNING if untested else what, advice)
         if _LIKE_INPUT.fullmatch(_words(key)):
-            advice = "if it is the program's input, call it 'stdin' (docs/reference/formats.md)"
+            advice = "if it is the program's input, call it 'stdin' (see halo-forge manual formats)"
             return FileFinding("unread_key", what, advice)
         return None
 

@@ -55,7 +55,9 @@ def starter_loader(path: str) -> str:
     """A loader for the user to complete, for a set that was refused."""
     module, rows = _READERS.get(Path(path).suffix.lower(), ("", ""))
     template = _FOR_FOLDERS if os.path.isdir(path) else _FOR_ROWS if module else _FOR_ANYTHING
-    advice = "Complete this as load.py, and run `halo-forge data check load.py` (docs/guide/your-own-problems.md):"
+    advice = (
+        "Complete this as load.py, and run `halo-forge data check load.py` (see halo-forge manual your-own-problems):"
+    )
     return f"\n{advice}\n\n{template.format(module=module, path=path, rows=rows)}"
 
 
@@ -87,7 +89,7 @@ def _rows(file: Path, function: str, source: Source) -> Generator[object]:
     functions = {name: value for name, value in vars(module).items() if callable(value)}
     if function not in functions:
         what = f"there is no function {function}(){did_you_mean(function, functions)}"
-        raise source.invalid(f"{what}; write a loader as in docs/guide/your-own-problems.md")
+        raise source.invalid(f"{what}; write a loader as in 'halo-forge manual your-own-problems'")
 
     with _blaming_loader(file, source):
         rows = functions[function]()

@@ -248,9 +248,7 @@ def _read(directory: Path, convert: Callable[[], ProblemSet]) -> ProblemSet:
         values.update(dict.fromkeys(_TREE_FIELDS), **{FACTS: facts.setdefault(one.id, {})})
         if (span := values.pop("span")) is not None:
             return with_tests_on_disk(values, tests, span)
-        problem = object.__new__(Problem)
-        vars(problem).update(values)
-        return problem
+        return Problem.restored(values)
 
     with suppress(OSError):
         os.utime(directory)  # the least recently used entry is removed first

@@ -262,7 +262,7 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
             return exercises
         manifests = (file for folder in (".", "*") for file in Path(path).glob(f"{folder}/task.toml"))
         if any(file.with_name("instruction.md").exists() for file in manifests):
-            advice = "run them with Harbor, and compare its jobs (docs/guide/compare-harbor-jobs.md)"
+            advice = "run them with Harbor, and compare its jobs (see halo-forge manual compare-harbor-jobs)"
             raise source.invalid(f"these are Harbor's tasks, which need container images; {advice}")
         if (records := folders.read_folder(source, selection.keys)) is not None:
             return _build(name, path, records, source, selection)

@@ -105,9 +105,7 @@ class Spill:
 
 def with_tests_on_disk(values: JSONObject, file: TestsFile, span: Span) -> Problem:
     """A problem with these fields. They include its hash and its test style, so that using those loads no tests."""
-    problem = object.__new__(_SpilledProblem)  # a problem is frozen, so its fields are set through `vars`
-    vars(problem).update(values, cases=(), tests=None, _place=(file, span))
-    return problem
+    return _SpilledProblem.restored(values | {"cases": (), "tests": None, "_place": (file, span)})
 
 
 def _on_demand(name: str) -> Any:

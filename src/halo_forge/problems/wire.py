@@ -7,12 +7,14 @@ are omitted when unused, and a SWE-bench instance is sent as a key of an otherwi
 from __future__ import annotations
 
 import base64
+import dataclasses
 from dataclasses import asdict, replace
 
 from pydantic import Base64Bytes, BaseModel, ConfigDict, field_validator
 
 from halo_forge.errors import JudgeError, UserError
 from halo_forge.types import JSONObject, Problem
+from halo_forge.types.problem_fields import Sent, use_of
 from halo_forge.types.project import Project, Roles, Tree, is_safe_relative_path
 from halo_forge.verifiers.python.harness import with_harness
 from halo_forge.verifiers.readings import may_take_other_language
@@ -22,24 +24,22 @@ def to_wire(problem: Problem) -> JSONObject:
     """The problem as JSON for a request. Raises `JudgeError` if the wire format cannot express its kind of task."""
     if problem.own_work is not None:
         raise JudgeError("no judge server knows this kind of task; judge it here, or on a Ray cluster")
+
     project = problem.project or Project(Tree(), editable=(), test="")
     # JSON has no bytes, so the trees are emptied. The files follow in Base64; only an agent needs the earlier tests.
     commit = None if project.commit is None else replace(project.commit, earlier_tests=Tree())
-    fields = asdict(replace(with_harness(problem), project=replace(project, tree=Tree(), commit=commit)))
-    instance = fields.pop("instance")
-    for name in ("own_work", "suffix", "in_process", "calls", "needs_main"):
-        if fields[name] is None:
-            del fields[name]
-    fields["language_is_inferred"] = may_take_other_language(problem)
-    for name in ("for_training", "other_readings", "language_is_inferred", "has_fixed_standard", "function_is_guessed"):
-        if not fields[name]:
-            del fields[name]
-    for name in ("metadata", "group", "shared_characters", "prompt_tokens"):
-        del fields[name]  # no verdict depends on them
-    fields["prompt_is_code"] |= fields.pop("prompt_seems_code")  # a judge treats them alike
+    sent = replace(
+        with_harness(problem),
+        project=replace(project, tree=Tree(), commit=commit),
+        prompt_is_code=problem.prompt_starts_program,  # a judge does not care how that is known
+        language_is_inferred=may_take_other_language(problem),
+    )
+    values = asdict(sent)
+    fields = {one.name: values[one.name] for one in dataclasses.fields(Problem) if _is_sent(one, sent)}
     if not problem.is_tree:
         return {"problem": fields | {"project": None}}
-    fields["project"] |= {"tree": {}, "instance": instance}
+
+    fields["project"] |= {"tree": {}, "instance": values["instance"]}
     if commit is None:
         del fields["project"]["commit"]
     else:
@@ -51,6 +51,11 @@ def to_wire(problem: Problem) -> JSONObject:
                 del fields["project"]["commit"][name]
     files = {path: base64.b64encode(content).decode() for path, content in project.tree.files.items()}
     return {"problem": fields, "tree": files, "executable": sorted(project.tree.executable)}
+
+
+def _is_sent(one: dataclasses.Field[object], problem: Problem) -> bool:
+    sent = use_of(one).sent
+    return sent is Sent.ALWAYS or (sent is Sent.IF_SET and getattr(problem, one.name) != one.default)
 
 
 class WireProblem(BaseModel):

@@ -6,51 +6,19 @@ This only affects how they are shown. The result file and the JSON formats alway
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from enum import IntEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from rich.text import Text
 
 from halo_forge.types import Caveat
+from halo_forge.types.caveat_kinds import CAVEAT_KINDS, Severity, caveat_kind
 from halo_forge.types.events import WARNING_LABEL, WarningText
 
 if TYPE_CHECKING:
     from halo_forge.results.schema import Result
 
 
-class Severity(IntEnum):
-    """What a caveat means for the score, the most serious first."""
-
-    FAULT = 0  # the number is wrong or incomplete
-    WARNING = 1  # the number is right for these settings, but other settings may change it
-    NOTE = 2  # the number is right within a point, or a pass proves less than a reader may assume
-
-
-_FAULT_KINDS = frozenset(
-    {
-        "unfinished",
-        "incomplete",
-        "not_judged",
-        "unjudgeable",
-        "mixed_revisions",
-        "other_revision",
-        "other_model",
-        "needs_one_process",
-        "prompt_cut",
-        "perhaps_drafts",
-        "no_tests",
-        "idle_tests",
-        "missing_package",
-        "old_compiler",
-    }
-)
-_NOTE_TEXTS = {
-    "only_compiled": "there are no tests, so answers were only compiled, and any that compiles passes",
-    "in_process": "tests ran in one process with the model's code, so a model that cheats could forge a pass",
-    "not_official_images": "the tests did not run in SWE-bench's official images (docs/reference/swe-bench.md)",
-}
 SMALL_SHARE = 0.01  # of the samples, so a point of pass@1
-_OF_THE_WHOLE_RUN = ("unfinished", "incomplete", "incomplete_later")  # they also say how to finish it
 _STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
 
 
@@ -75,9 +43,14 @@ class CaveatLine(NamedTuple):
         return text
 
 
+def _is_note(caveat: Caveat) -> bool:
+    """Whether a caveat only says what a pass proves, so that it moves no score."""
+    return caveat_kind(caveat.kind).severity is Severity.NOTE
+
+
 def _share(caveat: Caveat, result: Result | None) -> float:
     """How far a caveat can move pass@1: the share of the samples that it concerns, or 1 if that is not known."""
-    if result is None or not result.samples.total or caveat.kind in _OF_THE_WHOLE_RUN:
+    if result is None or not result.samples.total or caveat_kind(caveat.kind).is_about_whole_run:
         return 1
     if caveat.samples:
         return min(1, caveat.samples / result.samples.total)
@@ -86,14 +59,12 @@ def _share(caveat: Caveat, result: Result | None) -> float:
 
 def doubtful_share(caveats: Iterable[Caveat], result: Result) -> float:
     """How far the caveats of a result can move its pass@1 together."""
-    return min(1, sum(_share(caveat, result) for caveat in caveats if caveat.kind not in _NOTE_TEXTS))
+    return min(1, sum(_share(caveat, result) for caveat in caveats if not _is_note(caveat)))
 
 
 def severity_of(caveat: Caveat, result: Result | None = None) -> Severity:
-    """How serious a caveat is for its `result`. Unknown kinds, such as those of plug-ins, are warnings."""
-    if caveat.kind in _NOTE_TEXTS or _share(caveat, result) < SMALL_SHARE:
-        return Severity.NOTE
-    return Severity.FAULT if caveat.kind.removesuffix("_later") in _FAULT_KINDS else Severity.WARNING
+    """How serious a caveat is for its `result`."""
+    return Severity.NOTE if _share(caveat, result) < SMALL_SHARE else caveat_kind(caveat.kind).severity
 
 
 def ending_of(caveat: Caveat) -> str | None:
@@ -108,7 +79,7 @@ def _rank(caveat: Caveat, result: Result | None) -> tuple[float, Severity]:
 def lines_of(caveats: Iterable[Caveat], result: Result | None = None) -> list[CaveatLine]:
     """The lines for caveats of one result. The one that can move its score furthest comes first."""
     ordered = sorted(caveats, key=lambda caveat: _rank(caveat, result))
-    lines = [CaveatLine(severity_of(one, result), str(one)) for one in ordered if one.kind not in _NOTE_TEXTS]
+    lines = [CaveatLine(severity_of(one, result), str(one)) for one in ordered if not _is_note(one)]
     return [*lines, *_combined_note(ordered)]
 
 
@@ -121,7 +92,7 @@ def named_caveat_lines(
     listed, results = list(caveats), results or {}
     by_kind: dict[str, list[tuple[str, Caveat]]] = {}  # the results share a line for each kind
     for name, caveat in listed:
-        if caveat.kind not in _NOTE_TEXTS:
+        if not _is_note(caveat):
             by_kind.setdefault(caveat.kind, []).append((name, caveat))
 
     ranks = {kind: min(_rank(one, results.get(name)) for name, one in named) for kind, named in by_kind.items()}
@@ -139,6 +110,6 @@ def remark_line(remark: str) -> CaveatLine:
 
 def _combined_note(caveats: list[Caveat]) -> list[CaveatLine]:
     """A single line for the caveats about what a pass proves, however many results have them."""
-    kinds = {caveat.kind for caveat in caveats}
-    reasons = [reason for kind, reason in _NOTE_TEXTS.items() if kind in kinds]
+    names = {caveat.kind for caveat in caveats if _is_note(caveat)}
+    reasons = [kind.text for name, kind in CAVEAT_KINDS.items() if name in names]
     return [CaveatLine(Severity.NOTE, f"{'; '.join(reasons)}.")] if reasons else []

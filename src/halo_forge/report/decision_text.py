@@ -17,7 +17,7 @@ from halo_forge.comparison.interim import Conclusion
 from halo_forge.comparison.lost_samples import lost_clause
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
-from halo_forge.report.caveat_text import CaveatLine, Severity, remark_line
+from halo_forge.report.caveat_text import CaveatLine, remark_line
 from halo_forge.report.cut_text import cut_clause, how_to_finish, with_whole_commands, within_limit
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.gate_text import rule_phrases
@@ -25,6 +25,7 @@ from halo_forge.report.numbers import format_bounds, format_percent, format_poin
 from halo_forge.report.ranking_summary import compared_lines
 from halo_forge.report.terminal import plain_table
 from halo_forge.types import JSONObject
+from halo_forge.types.caveat_kinds import Severity
 
 _COLUMNS = ("look", "problems", "samples each", "difference", "interval", "level")
 

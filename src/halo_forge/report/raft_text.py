@@ -15,7 +15,7 @@ from rich.text import Text
 
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import ResultFileError, pluralise, quote_path
-from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines, severity_of
+from halo_forge.report.caveat_text import CaveatLine, named_caveat_lines, severity_of
 from halo_forge.report.comparison_terminal import fitted_tables, paragraphs
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
 from halo_forge.report.numbers import (
@@ -44,6 +44,7 @@ from halo_forge.results.raft_run import (
     shown_reasons,
 )
 from halo_forge.types import JSONObject
+from halo_forge.types.caveat_kinds import Severity
 
 FEW_TEST_PROBLEMS = 30  # with fewer, hardly any gain can be distinguished from chance
 NONE = "-"  # for a value that does not apply, as opposed to one that is unknown

@@ -12,7 +12,6 @@ from halo_forge.errors import first_few, pluralise
 from halo_forge.report.caveat_text import (
     SMALL_SHARE,
     CaveatLine,
-    Severity,
     doubtful_share,
     ending_of,
     named_caveat_lines,
@@ -21,6 +20,7 @@ from halo_forge.report.comparison_text import OWN_SCORE, UNKNOWN, Cell, comparis
 from halo_forge.report.leaderboard_text import open_verdicts, score_tables
 from halo_forge.report.ranking_text import group_of, is_in_rank_order, leaders, shows_differences, shows_ranks
 from halo_forge.report.resource_text import amount_cell, differs_clearly, format_amount, main_trade_offs
+from halo_forge.types.caveat_kinds import Severity
 
 _MAX_NAMED = 3
 HOW_TESTED = (

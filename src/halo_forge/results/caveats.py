@@ -1,7 +1,7 @@
 """Finds the caveats of a result: anything besides the model that affects its score. One function per kind.
 
-To add a kind, write its function, name it in `_KINDS`, and list it in docs/reference/results.md. Caveats that are
-found while problems are loaded are in `ProblemSet.caveats`. `symptoms` counts the samples that each caveat affects.
+To add a kind, write its function, name it in `_KINDS`, and declare it in `halo_forge.types.caveat_kinds`. Caveats that
+are found while problems are loaded are in `ProblemSet.caveats`. `symptoms` counts the samples that each one affects.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, by_frequency
 from halo_forge.store.record import RunRecord
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
+from halo_forge.types.caveat_kinds import LATER, caveat_kind
 from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
 from halo_forge.types.problem import is_greedy
@@ -102,11 +103,18 @@ def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
         yield from check(run)
     cuts = (_output_cap, _only_reasoning, _cut_off)
     for check in (_other_model, _several_models, _thought_anyway, _filtered, _refused, *cuts):
-        yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in check(run))
+        yield from (replace(caveat, kind=caveat.kind + LATER) for caveat in check(run))
 
 
 def is_about_later_tries(caveat: Caveat) -> bool:
-    return caveat.kind.endswith("_later") or caveat.kind in ("full_feedback", "conversation_too_long")
+    return caveat.kind.endswith(LATER) or caveat_kind(caveat.kind).is_about_later_tries
+
+
+def with_problem_count(caveat: Caveat, count: int, total: int) -> Caveat:
+    """A caveat whose kind has `Merge.ADD_PROBLEMS`, worded for `count` of `total` problems."""
+    what = caveat_kind(caveat.kind).text.format(problems=f"{count} of {pluralise(total, 'problem')}")
+    example = "" if caveat.example is None else f", such as {quote(caveat.example)}"
+    return replace(caveat, what=what + example, problems=count)
 
 
 def _all_caveats(run: _JudgedRun, warnings: Sequence[str]) -> Iterator[Caveat]:
@@ -266,7 +274,7 @@ def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
             "the tests did not run in SWE-bench's official images; its official rate, which counts every instance "
             f"without a verdict as a failure, is {official.resolved} of {official.asked}"
         )
-        yield Caveat("not_official_images", what, "docs/reference/swe-bench.md lists the differences", official.asked)
+        yield Caveat("not_official_images", what, "'halo-forge manual swe-bench' lists the differences", official.asked)
 
 
 def _visible_tests(run: _JudgedRun) -> Iterator[Caveat]:

@@ -150,9 +150,9 @@ def first_reason(detail: str) -> str:
 
 def _advice(line: str, problem: Problem, sample: Sample, outcome: Outcome) -> str:
     if line.startswith("ModuleNotFoundError") and "is not a package" not in line and may_lack_package(problem, line):
-        return "run the programs in an environment that has it: --python ENV (docs/reference/sandbox.md)"
+        return "run the programs in an environment that has it: --python ENV (see halo-forge manual sandbox)"
     if outcome is not Outcome.COMPILE_ERROR:
-        return "check that the prompt asks for what the tests call and a sandbox allows (docs/reference/sandbox.md)"
+        return "check that the prompt asks for what the tests call and a sandbox allows (see halo-forge manual sandbox)"
     if with_answer_language(problem, sample).language in _SCRIPTS:  # no library or flag helps a script to parse
         cause = f"--stop or {_prompt_option(problem)}" if sample.episode is None else "the agent's way of writing files"
         return f"read some answers, and see whether {cause} leaves the code incomplete"

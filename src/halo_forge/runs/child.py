@@ -170,7 +170,7 @@ def _try_listener(listener: Listener, event: Event) -> None:
 def _killed_error(status: int) -> RunKilled:
     if status == -signal.SIGKILL:
         what = "the run's process was killed, as the system does when memory runs out"
-        return RunKilled(f"{what}; docs/guide/troubleshooting.md says what needs less")
+        return RunKilled(f"{what}; 'halo-forge manual troubleshooting' says what needs less")
     return RunKilled(f"the run's process ended without a result (exit status {status})")
 
 

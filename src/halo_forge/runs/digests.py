@@ -17,32 +17,15 @@ from halo_forge.solvers.naming import name_hint
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
+from halo_forge.types.problem_fields import Decides, use_of
 from halo_forge.types.project import Tree
 
-LABELS = frozenset(
-    {
-        "category",
-        "concept",
-        "difficulty",
-        "group",
-        "metadata",
-        "submissions",
-        "shared_characters",
-        "language_is_inferred",
-        "function_is_guessed",
-        "has_fixed_standard",  # such a problem is judged as before this field existed
-        "fault",  # such a problem gets no verdict, and the reason may be this machine
-    }
-)
-"""The fields of a `Problem` that only describe it. Every other field counts as deciding its verdicts."""
-
-# `Problem.hash` stands for these. Tests may be gigabytes on disk, and a kind of work defines its own identity.
-_COVERED_BY_HASH = frozenset({"cases", "tests", "calls", "own_work"})
+_NOT_DIGESTED = frozenset(one.name for one in fields(Problem) if use_of(one).decides is not Decides.YES)
 
 
 def verdict_digest(problem: Problem) -> str:
     """A digest of everything in a problem that may decide the verdict of an answer."""
-    return _digest(problem.hash, _given_fields(problem, LABELS | _COVERED_BY_HASH))
+    return _digest(problem.hash, _given_fields(problem, _NOT_DIGESTED))
 
 
 def single_reading_digests(problem: Problem) -> set[str]:

@@ -18,6 +18,7 @@ from halo_forge._util.cache import file_sha256
 from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
+from halo_forge.problems.cases.habits import apps_readings, with_apps_readings
 from halo_forge.problems.datasets.judging import preamble_for
 from halo_forge.problems.fields import is_prose
 from halo_forge.problems.humaneval import IMPLICIT_USING
@@ -91,6 +92,7 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
     if called and not _may_predate_told_names(files, stored):
         called = set()
 
+    corrected += tuple(problem for problem in same if _was_stricter(problem, before.judged.get(problem.id)))
     corrected += _with_changed_readings(files, [p for p in same if p.id not in judged and p not in corrected], before)
     if not (corrected or judged or called):
         return None
@@ -134,6 +136,13 @@ def hashes_with_other_function(problem: Problem) -> Iterator[str]:
         calls = replace(problem.calls, function=function)
         preamble = (problem.preamble or "").replace(preamble_for(problem.calls), preamble_for(calls))
         yield replace(problem, calls=calls, preamble=preamble).hash
+
+
+def _was_stricter(problem: Problem, digest: str | None) -> bool:
+    """Whether the verdicts were given before the file had enough rows to show APPS's notation."""
+    if all(reading.needs_reference for reading in apps_readings(problem)):
+        return False
+    return digest == verdict_digest(with_apps_readings(problem, needs_reference=True))
 
 
 def _may_predate_told_names(files: RunFiles, stored: RunRecord) -> bool:

@@ -11,12 +11,13 @@ from pathlib import Path
 
 import msgspec
 
-from halo_forge.errors import ModelError, pluralise, quote
+from halo_forge.errors import ModelError
 from halo_forge.models import gguf
 from halo_forge.models.directories import GGUF_LEARNED_KEY, LEARNED_FILE, resolve
 from halo_forge.models.preview import users_files
 from halo_forge.models.registry import ModelSource
 from halo_forge.problems.fingerprints import Fingerprint, among
+from halo_forge.results.caveats import with_problem_count
 from halo_forge.store.lines import decode_line, intact_lines
 from halo_forge.types import Caveat, Problem
 
@@ -77,6 +78,5 @@ def _inherited(cycle: Path) -> list[Fingerprint]:
 
 def learned_caveats(problems: Sequence[Problem], learned: Sequence[Fingerprint]) -> Iterator[Caveat]:
     if seen := among(problems, learned):
-        share = f"{len(seen)} of {pluralise(len(problems), 'problem')}"
-        what = f"the model was trained on {share}, such as {quote(seen[0].id)}"
-        yield Caveat("learned", what, "measure it on other problems", problems=len(seen))
+        caveat = Caveat("learned", "", "measure it on other problems", example=seen[0].id)
+        yield with_problem_count(caveat, len(seen), len(problems))

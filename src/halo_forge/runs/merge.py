@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import astuple, dataclass, replace
@@ -23,6 +22,7 @@ from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.problems.keys import Keys
 from halo_forge.problems.loaders import refuse_stored_loader
 from halo_forge.results import load_results
+from halo_forge.results.caveats import with_problem_count
 from halo_forge.results.companion_files import files_of_result, verdict_mismatch
 from halo_forge.results.find import is_shell_pattern
 from halo_forge.results.hardware.session import encode_session
@@ -31,7 +31,6 @@ from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder
 from halo_forge.results.unfinished import files_of_run
 from halo_forge.runs.dependencies import mark_unjudgeable
-from halo_forge.runs.failing_references import REFERENCE_FAILS
 from halo_forge.runs.identity import problem_hashes, recorded_caveats
 from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
 from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
@@ -51,6 +50,7 @@ from halo_forge.store.ownership import declare
 from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord, ShardRecord
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject
+from halo_forge.types.caveat_kinds import CAVEAT_KINDS, Merge, caveat_kind
 from halo_forge.types.events import Listener, Note
 
 _JOINABLE_REVISIONS = (3, 4)  # of the prompts
@@ -353,17 +353,13 @@ def _note_shorter_prompts(shards: Sequence[_ShardResult], problems: ProblemSet, 
 def _with_model_caveats(problems: ProblemSet, shards: Sequence[_ShardResult], identity: RunRecord) -> ProblemSet:
     """Carry over the shards' caveats about the model and the references, which a merge does not run."""
     caveats = [caveat for shard in shards for caveat in shard.result.caveats]
-    kept = {
-        caveat.what: caveat
-        for caveat in caveats
-        if caveat.kind in ("adapter_unused", "weights_changed", REFERENCE_FAILS)
-    }
+    kept = {caveat.what: caveat for caveat in caveats if caveat_kind(caveat.kind).merge is Merge.KEEP}
     kept |= {caveat.what: caveat for caveat in recorded_caveats(identity.model)}
-    if learned := [caveat for caveat in caveats if caveat.kind == "learned"]:
-        count = sum(caveat.problems or 0 for caveat in learned)
-        share = f"{count} of {pluralise(len(problems.problems), 'problem')}"
-        what = re.sub(r"\d+ of \d+ problems?", share, learned[0].what, count=1)
-        kept[what] = replace(learned[0], what=what, problems=count)
+
+    for name, kind in CAVEAT_KINDS.items():
+        if kind.merge is Merge.ADD_PROBLEMS and (parts := [caveat for caveat in caveats if caveat.kind == name]):
+            count = sum(part.problems or 0 for part in parts)
+            kept[name] = with_problem_count(parts[0], count, len(problems.problems))
     return replace(problems, caveats=(*problems.caveats, *kept.values()))
 
 

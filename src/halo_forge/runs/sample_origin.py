@@ -12,10 +12,10 @@ from halo_forge.models.messages import as_object, as_objects
 from halo_forge.store.ownership import read_document
 from halo_forge.store.record import ProblemsRecord, RunRecord
 from halo_forge.types import Caveat, JSONObject
+from halo_forge.types.caveat_kinds import caveat_kind
 
 _SAMPLES_OF_RUN = re.compile(r"(?P<run>.*)\.samples\.jsonl(?P<backup>(\.old-\d+)?)(\.gz)?")
 _RESULT_SUFFIXES = (".pending.jsonl", ".json", "")  # the latest first; a result such as v1.5 has no .json
-_ABOUT_MODEL = ("learned", "adapter_unused", "weights_changed")  # the kinds of caveat that the samples do not show
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,10 +53,13 @@ def origin_of(samples: str) -> SampleOrigin:
 
 
 def _caveats_about_model(result: JSONObject) -> tuple[Caveat, ...]:
-    kept = (caveat for caveat in as_objects(result.get("caveats")) if caveat.get("kind") in _ABOUT_MODEL)
-    return tuple(
-        Caveat(one["kind"], str(one.get("what")), one.get("advice") or "", one.get("problems")) for one in kept
-    )
+    kept = (one for one in as_objects(result.get("caveats")) if caveat_kind(str(one.get("kind"))).is_about_model)
+    return tuple(map(_caveat, kept))
+
+
+def _caveat(stored: JSONObject) -> Caveat:
+    what, advice = str(stored.get("what")), stored.get("advice") or ""
+    return Caveat(stored["kind"], what, advice, stored.get("problems"), example=stored.get("example"))
 
 
 def _read(path: str) -> JSONObject:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from halo_forge._util.image_parts import ALL_TOOLS, LANGUAGES, parts_with, require_parts
-from halo_forge.host import container_host
+from halo_forge._util.image_parts import parts_with, require_parts
+from halo_forge.host import ALL_TOOLS, LANGUAGE_PARTS, container_host
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.registry import AUTO, DEFAULT_JUDGES, TOOLCHAINS, VERIFIERS
 
@@ -30,7 +30,7 @@ def parts_for(problem: Problem, verifier: str) -> Iterator[str]:
         yield from ALL_TOOLS
 
     if problem.any_language and verifier == AUTO:
-        yield from LANGUAGES
+        yield from LANGUAGE_PARTS
     if problem.language is not Language.PYTHON:
         specs = TOOLCHAINS.get(DEFAULT_JUDGES[problem.language] if verifier == AUTO else verifier, {})
         if spec := specs.get(problem.language):

@@ -32,17 +32,19 @@ class Estimate:
         return None if self.low is None or self.high is None else (self.low, self.high)
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Caveat:
     """A reason why a score may not reflect the model's skill. It is shown wherever the score is.
 
     Attributes:
-        kind: a machine-readable name, such as ``prompt_too_long``; docs/reference/results.md lists them.
+        kind: a machine-readable name, such as ``prompt_too_long``; `halo_forge.types.caveat_kinds` declares them.
         what: what was found, as a sentence without a full stop.
         advice: what to do about it, also without a full stop; empty if nothing can be done.
         problems: how many problems it concerns; ``None`` if that is not known.
         samples: how many samples it concerns; ``None`` if that is not known.
         option: the option whose higher value would remove it, if that is known. Otherwise a result omits the key.
+        example: the id of a problem that it concerns, if a merge has to word it again. Otherwise the key is omitted.
     """
 
     kind: str
@@ -51,6 +53,7 @@ class Caveat:
     problems: int | None = None
     samples: int | None = None
     option: str | None = field(default=None, compare=False, metadata={"exclude_if": lambda option: option is None})
+    example: str | None = field(default=None, compare=False, metadata={"exclude_if": lambda example: example is None})
 
     def __str__(self) -> str:
         return f"{self.what}; {self.advice}." if self.advice else f"{self.what}."

@@ -42,6 +42,7 @@ class LanguageInfo:
         is_interpreted: whether "compiling" only checks the syntax.
         predefined: keywords and common names of the standard library. A missing one only lets a completion run longer.
         octal_escapes, utf_16_escapes: whether its strings have escapes for octal numbers, and for surrogates.
+        function_keyword: the word that starts a function in a language with braces, unless its type does.
     """
 
     title: str
@@ -57,6 +58,7 @@ class LanguageInfo:
     predefined: str = ""
     octal_escapes: bool = False
     utf_16_escapes: bool = False
+    function_keyword: str | None = None
 
 
 class Language(StrEnum):
@@ -115,6 +117,7 @@ class Language(StrEnum):
         LanguageInfo(
             "Rust",
             "rs",
+            function_keyword="fn",
             main="main",
             predefined="let mut in as match loop i32 i64 u32 u64 isize usize f64 bool char str vec Vec String Some "
             "None",
@@ -125,6 +128,7 @@ class Language(StrEnum):
         LanguageInfo(
             "Go",
             "go",
+            function_keyword="func",
             other_names=("golang",),
             main="main",
             octal_escapes=True,
@@ -152,6 +156,7 @@ class Language(StrEnum):
             "js",
             ("mjs",),
             ("jsx", "node"),
+            function_keyword="function",
             close_to="typescript",
             is_interpreted=True,
             utf_16_escapes=True,
@@ -163,6 +168,7 @@ class Language(StrEnum):
         LanguageInfo(
             "TypeScript",
             "ts",
+            function_keyword="function",
             other_names=("tsx",),
             close_to="javascript",
             utf_16_escapes=True,
@@ -187,6 +193,7 @@ class Language(StrEnum):
         LanguageInfo(
             "PHP",
             "php",
+            function_keyword="function",
             is_interpreted=True,
             predefined="foreach as elseif function array count strlen substr in_array abs min max sort implode explode",
         ),

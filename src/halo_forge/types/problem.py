@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
 from functools import cached_property
-from typing import Any
+from typing import Any, Self, TypeVar
 
 from halo_forge.types.calls import Calls, suite_identity
 from halo_forge.types.languages import Language
+from halo_forge.types.problem_fields import Decides, Hashed, Sent, use, use_of
 from halo_forge.types.project import PLACEHOLDER, Instance, MaskedFunction, Project, RepositoryFunction
 from halo_forge.types.sample import FinishReason, SampleForm
 from halo_forge.types.verdict import Outcome
 from halo_forge.types.work import Work
 
 JSONObject = dict[str, Any]
+_T = TypeVar("_T")
 
 UNCATEGORIZED = "uncategorized"  # shown as the category of problems that have none
 
@@ -234,7 +236,7 @@ class OtherReading:
 
 @dataclass(frozen=True)
 class Problem:
-    """A prompt for a model, and a way to judge its answers.
+    """A prompt for a model, and a way to judge its answers. `halo_forge.types.problem_fields` explains `use`.
 
     Attributes:
         id: unique within its set.
@@ -293,53 +295,66 @@ class Problem:
         needs_main: without tests, whether an answer has to be a whole program. With ``None``, the prompt decides.
     """
 
-    id: str
-    prompt: str
-    language: Language
-    category: str | None = None
-    difficulty: str | None = None
-    cases: tuple[Case, ...] = ()
-    comparison: OutputComparison = OutputComparison()
-    tests: str | None = None
-    framework: Framework = Framework.ASSERTS
-    entry_point: str | None = None
-    custom: CustomTest | None = None
-    preamble: str | None = None
-    prompt_is_code: bool = False
-    stop: tuple[str, ...] = ()
-    sampling: SamplingOverrides = SamplingOverrides()
-    solution: str | None = None
-    solution_form: SampleForm = SampleForm.SOLUTION
-    limits: LimitOverrides = field(default_factory=LimitOverrides)
-    concept: str | None = None
-    fault: str | None = None
-    limit_per_test: bool = False
-    texts: Mapping[str, str] = field(default_factory=dict, hash=False)
-    in_process: bool | None = None
-    stop_at_first_failure: bool = False
-    checker: Checker | None = None
-    interactor: Checker | None = None
-    submissions: tuple[Submission, ...] = ()
-    any_language: bool = False
-    project: Project | None = None
-    history: tuple[Turn, ...] = ()
-    wants_errors: bool = False
-    blank: MaskedFunction | None = None
-    instance: Instance | None = None
-    metadata: Mapping[str, str | int] = field(default_factory=dict, compare=False)
-    own_work: Work | None = None
-    prompt_seems_code: bool = False
-    suffix: str | None = None
-    group: str | None = None
-    shared_characters: int = 0
-    prompt_tokens: int | None = None
-    for_training: bool = False
-    language_is_inferred: bool = field(default=False, compare=False)
-    calls: Calls | None = None
-    other_readings: tuple[OtherReading, ...] = ()
-    function_is_guessed: bool = field(default=False, compare=False)
-    has_fixed_standard: bool = field(default=False, compare=False)
-    needs_main: bool | None = None
+    id: str = field(metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    prompt: str = field(metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    language: Language = field(metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    category: str | None = field(default=None, metadata=use(Hashed.NO, Decides.NO, Sent.ALWAYS))
+    difficulty: str | None = field(default=None, metadata=use(Hashed.NO, Decides.NO, Sent.ALWAYS))
+    cases: tuple[Case, ...] = field(default=(), metadata=use(Hashed.IN_PARTS, Decides.BY_HASH, Sent.ALWAYS))
+    comparison: OutputComparison = field(
+        default=OutputComparison(), metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.ALWAYS)
+    )
+    tests: str | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.BY_HASH, Sent.ALWAYS))
+    framework: Framework = field(default=Framework.ASSERTS, metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    entry_point: str | None = field(default=None, metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    custom: CustomTest | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.ALWAYS))
+    preamble: str | None = field(default=None, metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    prompt_is_code: bool = field(default=False, metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    stop: tuple[str, ...] = field(default=(), metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    sampling: SamplingOverrides = field(
+        default=SamplingOverrides(), metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.ALWAYS)
+    )
+    solution: str | None = field(default=None, metadata=use(Hashed.NO, Decides.YES, Sent.ALWAYS))
+    solution_form: SampleForm = field(default=SampleForm.SOLUTION, metadata=use(Hashed.NO, Decides.YES, Sent.ALWAYS))
+    limits: LimitOverrides = field(
+        default_factory=LimitOverrides, metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.ALWAYS)
+    )
+    concept: str | None = field(default=None, metadata=use(Hashed.NO, Decides.NO, Sent.ALWAYS))
+    # A problem with a fault gets no verdict, and the reason may be this machine.
+    fault: str | None = field(default=None, metadata=use(Hashed.NO, Decides.NO, Sent.ALWAYS))
+    limit_per_test: bool = field(default=False, metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    texts: Mapping[str, str] = field(
+        default_factory=dict, hash=False, metadata=use(Hashed.NO, Decides.YES, Sent.ALWAYS)
+    )
+    in_process: bool | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.IF_SET))
+    stop_at_first_failure: bool = field(default=False, metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    checker: Checker | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.ALWAYS))
+    interactor: Checker | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.ALWAYS))
+    submissions: tuple[Submission, ...] = field(default=(), metadata=use(Hashed.NO, Decides.NO, Sent.ALWAYS))
+    any_language: bool = field(default=False, metadata=use(Hashed.IF_SET, Decides.YES, Sent.ALWAYS))
+    project: Project | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.ALWAYS))
+    history: tuple[Turn, ...] = field(default=(), metadata=use(Hashed.NO, Decides.YES, Sent.ALWAYS))
+    wants_errors: bool = field(default=False, metadata=use(Hashed.NO, Decides.YES, Sent.ALWAYS))
+    blank: MaskedFunction | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.ALWAYS))
+    # An instance is sent as a part of `project`, and `prompt_seems_code` as `prompt_is_code`.
+    instance: Instance | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.YES, Sent.NO))
+    metadata: Mapping[str, str | int] = field(
+        default_factory=dict, compare=False, metadata=use(Hashed.NO, Decides.NO, Sent.NO)
+    )
+    own_work: Work | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.BY_HASH, Sent.NO))
+    prompt_seems_code: bool = field(default=False, metadata=use(Hashed.NO, Decides.YES, Sent.NO))
+    suffix: str | None = field(default=None, metadata=use(Hashed.IF_SET, Decides.YES, Sent.IF_SET))
+    group: str | None = field(default=None, metadata=use(Hashed.NO, Decides.NO, Sent.NO))
+    shared_characters: int = field(default=0, metadata=use(Hashed.NO, Decides.NO, Sent.NO))
+    prompt_tokens: int | None = field(default=None, metadata=use(Hashed.NO, Decides.YES, Sent.NO))
+    for_training: bool = field(default=False, metadata=use(Hashed.NO, Decides.YES, Sent.IF_SET))
+    language_is_inferred: bool = field(default=False, compare=False, metadata=use(Hashed.NO, Decides.NO, Sent.IF_SET))
+    calls: Calls | None = field(default=None, metadata=use(Hashed.IN_PARTS, Decides.BY_HASH, Sent.IF_SET))
+    other_readings: tuple[OtherReading, ...] = field(default=(), metadata=use(Hashed.NO, Decides.YES, Sent.IF_SET))
+    function_is_guessed: bool = field(default=False, compare=False, metadata=use(Hashed.NO, Decides.NO, Sent.IF_SET))
+    # A problem with a fixed standard is judged as before this field existed, so its stored verdicts hold.
+    has_fixed_standard: bool = field(default=False, compare=False, metadata=use(Hashed.NO, Decides.NO, Sent.IF_SET))
+    needs_main: bool | None = field(default=None, metadata=use(Hashed.IF_SET, Decides.YES, Sent.IF_SET))
 
     @property
     def prompt_starts_program(self) -> bool:
@@ -459,9 +474,22 @@ class Problem:
         return self._with(has_fixed_standard=True)
 
     def _with(self, **unhashed_fields: object) -> Problem:
-        copy = object.__new__(type(self))  # `replace` would load tests that are on disk, and lose the hash
-        vars(copy).update(vars(self), hash=self.hash, **unhashed_fields)
-        return copy
+        # `replace` would load tests that are on disk, and lose the hash.
+        return self.restored(vars(self) | {"hash": self.hash} | unhashed_fields)
+
+    @classmethod
+    def restored(cls, state: Mapping[str, object]) -> Self:
+        """The problem with these fields, and with values that were derived from them before, such as its `hash`."""
+        problem = object.__new__(cls)
+        vars(problem).update(state)
+        return problem
+
+    def cached(self, name: str, derive: Callable[[], _T]) -> _T:
+        """What another module derives from this problem at some cost. Like `hash`, it is derived only once."""
+        if name not in vars(self):
+            vars(self)[name] = derive()
+        value: _T = vars(self)[name]
+        return value
 
     @property
     def shares_process(self) -> bool:
@@ -472,18 +500,22 @@ class Problem:
     def hash(self) -> str:
         """SHA-256 (first 16 hex digits) of a problem's prompt and tests.
 
-        Seeds are derived from it and results are paired by it, so the hash of a problem must never change. That is why
-        every field is listed explicitly, and why a new field may be included only when it is not at its default.
+        Seeds are derived from it and results are paired by it, so the hash of a problem must never change.
         Whether stored work is still valid is decided by `halo_forge.runs.digests`, which covers the other fields too.
         """
+        given = {name: value for name, default in _HASHED_IF_SET if (value := getattr(self, name)) != default}
+        content = given | self._hashed_parts()
+        return hashlib.sha256(json.dumps(content, sort_keys=True, ensure_ascii=True).encode()).hexdigest()[:16]
+
+    def _hashed_parts(self) -> JSONObject:
+        """What the fields with `Hashed.IN_PARTS` add to the hash. A new part may count only if it is set."""
         comparison = _pick(self.comparison, "match", "tolerance")
         if not self.comparison.case_sensitive:
             comparison["case_sensitive"] = False
         comparison |= _unless(0, relative_tolerance=self.comparison.relative_tolerance)
+
         sampling = _pick(self.sampling, "temperature", "top_p", "max_tokens", "system_prompt")
-        tests = suite_identity(self.tests) if self.calls is None else self.calls.identity()
-        content = {
-            **_pick(self, "id", "prompt", "language"),
+        return {
             "limits": _pick(self.limits, "cpu_s", "memory_mb") | _unless(None, processes=self.limits.processes),
             **_unless([], cases=list(map(_case_identity, self.cases))),
             **_unless(None, checker=_checker_identity(self.checker), interactor=_checker_identity(self.interactor)),
@@ -492,15 +524,12 @@ class Problem:
             **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
             **_unless(None, project=self.work and self.work.identity()),
             **_unless(None, blank=self.blank and _pick(self.blank, "name", "line", "roots")),
-            **_unless(None, tests=tests, entry_point=self.entry_point, preamble=self.preamble, suffix=self.suffix),
-            **_unless(Framework.ASSERTS, framework=self.framework),
-            **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),
-            **_unless(False, any_language=self.any_language),
-            **_unless(None, needs_main=self.needs_main),
-            **_unless((), stop=self.stop),
-            **_unless(False, in_process=bool(self.in_process), stop_at_first_failure=self.stop_at_first_failure),
+            **_unless(None, tests=suite_identity(self.tests) if self.calls is None else self.calls.identity()),
+            **_unless(False, in_process=bool(self.in_process)),
         }
-        return hashlib.sha256(json.dumps(content, sort_keys=True, ensure_ascii=True).encode()).hexdigest()[:16]
+
+
+_HASHED_IF_SET = [(one.name, one.default) for one in fields(Problem) if use_of(one).hashed is Hashed.IF_SET]
 
 
 def _case_identity(case: Case) -> JSONObject:

@@ -32,7 +32,6 @@ Verify = Callable[[Problem, Sample], Verdict]
 
 _MAX_PARSED_CHARS = 200_000
 _OUR_REQUEST = "\n\nWrite it "  # starts the paragraph that a data set's reader appends to a prompt
-_CONFIRMED = "_confirmed_readings"  # the attribute in which a problem keeps what its reference has shown
 
 
 def verify_as_meant(verify: Verify, verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
@@ -69,9 +68,10 @@ def _confirmed(verify: Verify, languages: frozenset[Language], problem: Problem)
             return verify(readings[number], Sample(problem.id, 0, problem.solution, problem.solution_form)).passed
         return False
 
-    if _CONFIRMED not in vars(problem):
-        vars(problem)[_CONFIRMED] = list(filter(passes, usual)) or list(filter(passes, reserved))[:1] or usual
-    return [readings[number] for number in vars(problem)[_CONFIRMED]]
+    def confirm() -> list[int]:
+        return list(filter(passes, usual)) or list(filter(passes, reserved))[:1] or usual
+
+    return [readings[number] for number in problem.cached("_confirmed_readings", confirm)]
 
 
 def _judgeable(reading: Problem, problem: Problem) -> Problem:

@@ -13,17 +13,17 @@ from halo_forge.store import RunFiles
 def test_the_error_for_a_directory_names_the_kind_of_file_that_is_expected(tmp_path: Path) -> None:
     (tmp_path / "problems.jsonl").touch()
     with pytest.raises(UserError, match=r"a directory; name a TOML file$"):
-        read_toml(str(tmp_path), "docs/reference/suites.md")
+        read_toml(str(tmp_path), "halo-forge manual suites")
     (tmp_path / "suite.toml").touch()
     with pytest.raises(UserError, match=r"a directory; name a file in it, such as .*/suite\.toml$"):
-        read_toml(str(tmp_path), "docs/reference/suites.md")
+        read_toml(str(tmp_path), "halo-forge manual suites")
 
 
 def test_only_a_file_of_the_expected_kind_is_suggested_for_a_missing_one(tmp_path: Path) -> None:
     for name in ("nightly.json", "nightly.run.json", "a.toml"):
         (tmp_path / name).touch()
     with pytest.raises(UserError, match=r"no such file; name a TOML file$"):
-        read_toml(str(tmp_path / "nightly.toml"), "docs/reference/suites.md")
+        read_toml(str(tmp_path / "nightly.toml"), "halo-forge manual suites")
     problems = Source(str(tmp_path / "nightly.jsonl"), UserError)
     with pytest.raises(UserError, match=r"no such file; name a JSONL file$"), open_file(problems.name, problems):
         pass

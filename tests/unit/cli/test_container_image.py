@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge._util.image_parts import ALL_TOOLS, PROGRAMS, parts_with
+from halo_forge._util.image_parts import PROGRAMS, parts_with
 from halo_forge.cli.container import image
 from halo_forge.errors import UserError
+from halo_forge.host import ALL_TOOLS
 from halo_forge.tasks.image_needs import parts_for
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.registry import TOOLCHAINS

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
 
@@ -10,20 +9,9 @@ import pytest
 
 from halo_forge.problems import load_problems
 from halo_forge.types import (
-    Case,
-    Checker,
-    Convention,
-    CustomTest,
-    Framework,
     Language,
-    LimitOverrides,
-    Match,
-    OutputComparison,
     Problem,
-    SamplingOverrides,
 )
-from halo_forge.types.calls import Calls
-from halo_forge.types.project import MaskedFunction, Project, Tree
 from support.problem_files import fault, write
 
 TESTS = {"tests": "assert f(1) == 1", "entry_point": "f"}
@@ -98,27 +86,3 @@ def test_a_row_of_crosscodeeval_says_what_is_not_judged(tmp_path: Path) -> None:
 def test_a_suffix_in_a_format_without_one_is_refused(tmp_path: Path) -> None:
     row = {"name": "a", "language": "py", "prompt": "def f(x):\n", "tests": "assert f(1)", "suffix": "    return y\n"}
     assert "set.jsonl:1: 'suffix' makes this a fill-in-the-middle problem" in fault(write(tmp_path / "set.jsonl", row))
-
-
-CHECKER = Checker(Convention.KATTIS, {"a.py": ""}, "a.py")
-HASHED: dict[str, Any] = {
-    "id": "other", "prompt": "other", "language": Language.C, "cases": (Case("", ""),), "tests": "", "entry_point": "f",
-    "comparison": OutputComparison(Match.EXACT), "framework": Framework.PYTEST, "custom": CustomTest("true"),
-    "preamble": "", "prompt_is_code": True, "stop": ("\n",), "sampling": SamplingOverrides(top_p=1.0),
-    "limits": LimitOverrides(cpu_s=1), "limit_per_test": True, "in_process": True, "stop_at_first_failure": True,
-    "checker": CHECKER, "interactor": CHECKER, "any_language": True, "project": Project(Tree(), editable=(), test=""),
-    "blank": MaskedFunction("f", 1, (), ""), "suffix": "", "calls": Calls("f", ()), "needs_main": False,
-}  # fmt: skip
-HASHED_AS_WORK = {"instance", "own_work"}
-NOT_HASHED = {
-    "category", "difficulty", "concept", "solution", "solution_form", "submissions", "fault", "texts", "history",
-    "wants_errors", "metadata", "prompt_seems_code", "group", "shared_characters", "prompt_tokens", "for_training",
-    "language_is_inferred", "other_readings", "function_is_guessed", "has_fixed_standard",
-}  # fmt: skip
-
-
-def test_every_field_of_a_problem_is_hashed_or_listed_as_not_hashed() -> None:
-    assert {field.name for field in fields(Problem)} == HASHED.keys() | HASHED_AS_WORK | NOT_HASHED
-    plain = Problem("p", "p", Language.PYTHON)
-    assert [name for name, value in HASHED.items() if replace(plain, **{name: value}).hash == plain.hash] == []
-    assert [name for name in NOT_HASHED if replace(plain, **{name: "other"}).hash != plain.hash] == []

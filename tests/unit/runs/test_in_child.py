@@ -31,7 +31,7 @@ def test_a_pipe_that_the_child_cannot_read_is_not_called_missing(pipe: str) -> N
 
 
 def test_the_advice_for_a_killed_process_fits_every_task() -> None:
-    assert str(_killed_error(-signal.SIGKILL)).endswith("docs/guide/troubleshooting.md says what needs less")
+    assert str(_killed_error(-signal.SIGKILL)).endswith("'halo-forge manual troubleshooting' says what needs less")
 
 
 def test_a_listener_that_keeps_failing_lets_the_run_stop_in_order() -> None:

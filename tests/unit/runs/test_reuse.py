@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields, replace
+from dataclasses import Field, dataclass, fields, replace
 from pathlib import Path
 from typing import Any
 
@@ -11,10 +11,11 @@ import pytest
 from halo_forge.models.base import SamplingSettings
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import verdict_mismatch
-from halo_forge.runs.digests import LABELS, prompt_digest, verdict_digest
+from halo_forge.runs.digests import prompt_digest, verdict_digest
 from halo_forge.types import Language, Problem, SamplingOverrides
 from halo_forge.types.calls import Calls
 from halo_forge.types.problem import Case, Checker, Convention, CustomTest, LimitOverrides, OutputComparison
+from halo_forge.types.problem_fields import Decides, use_of
 from halo_forge.types.project import Instance, MaskedFunction, Project, Tree
 from support.running import (
     RIGHT,
@@ -57,9 +58,10 @@ def asked(problem: Problem, *, is_agent: bool = False, seed: int = 0) -> str:
     return prompt_digest(problem, SamplingSettings(seed=seed), is_agent=is_agent)
 
 
-@pytest.mark.parametrize("name", [field.name for field in fields(Problem)])
-def test_each_field_decides_verdicts_unless_it_is_a_label(name: str) -> None:
-    assert (verdict_digest(changed(PROBLEM, name)) == verdict_digest(PROBLEM)) == (name in LABELS)
+@pytest.mark.parametrize("field", fields(Problem), ids=lambda field: field.name)
+def test_a_field_changes_the_digest_if_it_declares_that_it_decides_verdicts(field: Field[Any]) -> None:
+    is_same = verdict_digest(changed(PROBLEM, field.name)) == verdict_digest(PROBLEM)
+    assert is_same == (use_of(field).decides is Decides.NO)
 
 
 @pytest.mark.parametrize("name", [field.name for field in fields(Case)])

@@ -9,7 +9,7 @@ long answer may be a single line, and trying every division would take quadratic
 
 import re
 
-from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Syntax, name_pattern
+from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language, Syntax, name_pattern
 
 # Known tags that are not programming languages. A fence with any known tag opens a block, even inside an unclosed one.
 TEXT_TAGS = frozenset(
@@ -66,6 +66,7 @@ _MODIFIERS = (
     r"(?:(?:export|default|declare|public|private|protected|internal|static|final|abstract|sealed|partial"
     r"|pub(?:\([a-z]+\))?|async|unsafe|const|extern|inline|typedef)[ \t]+){0,4}"
 )
+_FUNCTION = "|".join(sorted({language.info.function_keyword or "" for language in Language} - {""}))
 _C_TYPE = r"(?:int|void|bool|char|double|float|long|auto|size_t|u?int\d+_t|(?:std::)?(?:string|vector|map))\b"
 # Line starts that practically never occur in prose. One such line makes a text count as code.
 CERTAIN_CODE = {
@@ -76,7 +77,7 @@ CERTAIN_CODE = {
         # `struct Point {`, `impl<T> Stack<T>`
         _MODIFIERS + r"(?:class|struct|union|namespace|enum|interface|record|trait|impl|mod)\b[ \t]*+"
         r"(?:<[ \t<]*+(?:[\w.:][\w.:<]*+)?|(?=[\w.:][^\n])[\w.:<]++)[^.;\n]*(?:[{;]|(?<=[>\w}])$)",
-        _MODIFIERS + r"(?:fn|func|function)\b[ \t*]*+(?:\([^)\n]*\)[ \t]*+)?[\w$]*+[ \t]*+[(<\[]",  # fn f(
+        _MODIFIERS + rf"(?:{_FUNCTION})\b[ \t*]*+(?:\([^)\n]*\)[ \t]*+)?[\w$]*+[ \t]*+[(<\[]",  # fn f(
         # `let mut n: u32 =`, `const {a, b} =`
         r"(?:export[ \t]+)?(?:const|let|var)[ \t]+(?:mut[ \t]+)?(?:[\w$]+[ \t]*(?::[^=\n]*)?|[{\[(][^=\n]*)"
         r"(?:[=;]|$)",
@@ -193,8 +194,8 @@ NAMES = {
         r"(?!(?:if|for|while|switch|catch)\b|[^\n]*\bfunction\b)(?:(?:async|static)[ \t]+)?"
         r"([\w$]+)[ \t]*\([^;\n\"'=]*(?:\{[ \t]*$|\)[ \t]*\n\{)",
         # `class Stack`, `pub fn f`, `func (s *Stack) Push`
-        _MODIFIERS + r"(?:class|struct|union|enum(?:[ \t]+class)?|interface|record|trait|mod|type|fn|func"
-        r"|function)\b[ \t*]*(?:\([^)\n]*\)[ \t]*)?([\w$]+)",
+        _MODIFIERS + r"(?:class|struct|union|enum(?:[ \t]+class)?|interface|record|trait|mod|type"
+        rf"|{_FUNCTION})\b[ \t*]*(?:\([^)\n]*\)[ \t]*)?([\w$]+)",
         r"(?:const|let|var)[ \t]+(?P<required>[^=\n]*)=[ \t]*(?:await[ \t]+import|require)\b",  # const fs = require
         # const N =, auto f = [
         r"(?:export[ \t]+|pub[ \t]+)?(?:const|static)[ \t]+([\w$]+)[ \t]*[:=]|auto[ \t]+(\w+)[ \t]*=[ \t]*\[",

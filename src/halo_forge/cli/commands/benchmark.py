@@ -84,7 +84,7 @@ class SuiteOptions(AllGroups):
           -p humaneval --samples 1 --max-cost 2 --html best.html
       halo-forge benchmark suite suite.toml
 
-    In a file, each model and benchmark can have its own options (docs/reference/suites.md).
+    In a file, each model and benchmark can have its own options (see halo-forge manual suites).
 
     Run the same command again to resume the suite, or after adding a model or a benchmark. What is complete is kept.
 
@@ -148,8 +148,8 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
 
     A line of a JSONL file names its problem (task_id, problem_id or id) and holds either a completion, which is
     appended to the problem's prompt, or a solution, which is a whole program. Samples that EvalPlus, MultiPL-E,
-    LiveCodeBench, bigcode-evaluation-harness and lm-evaluation-harness write are read too (docs/reference/formats.md),
-    and so are SWE-bench's predictions, with instance_id and model_patch.
+    LiveCodeBench, bigcode-evaluation-harness and lm-evaluation-harness write are read too, and so are SWE-bench's
+    predictions, with instance_id and model_patch (see halo-forge manual formats).
 
     \b
     Examples:

@@ -15,7 +15,7 @@ class ServeOptions(JudgingOptions):
     """Judge answers and run programs for others, over HTTP.
 
     It speaks SandboxFusion's /run_code, for verl and others, and has /judge, /get_reward, /health and /metrics
-    (docs/reference/serve.md). With --prompts, it also offers episodes of an agent through NeMo Gym's routes.
+    (see halo-forge manual serve). With --prompts, it also offers episodes of an agent through NeMo Gym's routes.
 
     \b
     Examples:

@@ -1,4 +1,4 @@
-"""Help and options of the smaller commands: ``data``, ``models``, ``verifiers``, ``cache``, ``doctor``, ``view``."""
+"""Help and options of the smaller commands, such as ``data``, ``models``, ``doctor`` and ``view``."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import typer
 
 from halo_forge.cli import completion, options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions
-from halo_forge.cli.roles import Role
+from halo_forge.cli.roles import Role, with_role
 from halo_forge.cli.typer_adapter import Options
 
 VIEW_PORT = 8766
@@ -161,11 +161,28 @@ class DoctorOptions(Options):
     cluster: options.Cluster = None
 
 
+class ManualOptions(Options):
+    """Read a page of the manual, or list its pages.
+
+    \b
+    Examples:
+      halo-forge manual
+      halo-forge manual formats | less
+    """
+
+    page: Annotated[
+        str | None,
+        with_role(
+            typer.Argument, role=Role.TEXT, metavar="[PAGE]", help="A page's name, or a link to it.", show_default=False
+        ),
+    ] = None
+
+
 class ViewOptions(Options):
     """Watch runs and read their samples or episodes in a browser.
 
     It serves the page of --html for a result, a running run, or a folder of them, and prints its address. It only
-    reads, and listens only on this machine (docs/reference/view.md).
+    reads, and listens only on this machine (see halo-forge manual view).
 
     \b
     Examples:

@@ -281,7 +281,7 @@ class SftOptions(TrainingOptions):
       halo-forge sft train --model org/model --data org/dataset -o models/sft
 
     The rows have 'prompt' and 'completion', 'messages' or 'text', or are Alpaca or ShareGPT
-    (docs/reference/sft.md). models/sft then means the merged model.
+    (see halo-forge manual sft). models/sft then means the merged model.
     """
 
     COMMON = (

@@ -23,7 +23,7 @@ from halo_forge.errors import UserError, last_line, os_errors
 from halo_forge.host import PACKAGES_VARIABLE
 from halo_forge.version import __version__
 
-MANUAL = "docs/reference/container.md"
+MANUAL = "halo-forge manual container"
 _PACKAGE = Path(halo_forge.__file__).parent
 _ANSWER_TIMEOUT_S = 60.0  # Docker Desktop first wakes its virtual machine
 _STEP = re.compile(r"(?:STEP |Step |#\d+ \[ ?)(\d+)/(\d+)")  # of podman, and of Docker without and with BuildKit
@@ -109,7 +109,7 @@ def _installed_engines() -> list[str]:
         return engines
     raise UserError(
         f"there is no {' or '.join(names)} on the PATH for the Linux container; "
-        f"install and start Docker or podman ({MANUAL})"
+        f"install and start Docker or podman (see {MANUAL})"
     )
 
 

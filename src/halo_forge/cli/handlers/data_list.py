@@ -53,16 +53,18 @@ def list_sets(_: Options) -> None:
     table = plain_table("set", "content", "from")
     for name, data_set in DATA_SETS.items():
         table.add_row(name, data_set.content, data_set.repository)
-    _print_unwrapped("For training, from the hub too; NAME:test is the test split (docs/reference/datasets.md):", table)
-    out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (docs/reference/polyglot.md).")
-    out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], also from GitHub (docs/reference/infilling.md).")
+    _print_unwrapped(
+        "For training, from the hub too; NAME:test is the test split (see halo-forge manual datasets):", table
+    )
+    out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (see halo-forge manual polyglot).")
+    out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], from GitHub (see halo-forge manual infilling).")
     out().print("Easy C++, with a split for training: mbcpp, mbcpp:one-example and mbcpp:strong, also from GitHub.")
     out().print("Easy Go, for a first training on a CPU: easy-go and easy-go:train, partly from GitHub.")
     instances = " and ".join(f"{name} ({subset.size})" for name, subset in swe_bench.SETS.items())
-    out().print(f"Issues of real repositories: {instances} (docs/reference/swe-bench.md).")
+    out().print(f"Issues of real repositories: {instances} (see halo-forge manual swe-bench).")
     out().print(
         "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "
-        "line (docs/reference/formats.md)."
+        "line (see halo-forge manual formats)."
     )
 
 

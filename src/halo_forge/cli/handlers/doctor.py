@@ -60,7 +60,7 @@ def list_verifiers(_: Options) -> None:
             tools = ", ".join(check.tools) if check.error is None else check.error
             _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
         judges = sorted(DEFAULT_JUDGES.items())
-        _print_row(widths, CUSTOM, "any", "", "the problem's own 'command' (docs/reference/tests.md)")
+        _print_row(widths, CUSTOM, "any", "", "the problem's own 'command' (see halo-forge manual tests)")
         _print_row(widths, AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
 
 

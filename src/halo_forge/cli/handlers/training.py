@@ -24,7 +24,7 @@ def _settings(options: RaftOptions | SftOptions, keys: Collection[str]) -> dict[
     settings = given_options(options, keys)
     if options.config is None:
         return settings
-    return read_settings(options.config, keys, "docs/reference/training.md") | typed_options(settings, options.context)
+    return read_settings(options.config, keys, "halo-forge manual training") | typed_options(settings, options.context)
 
 
 def run_raft(options: RaftOptions) -> None:

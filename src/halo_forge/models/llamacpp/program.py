@@ -76,7 +76,7 @@ def build() -> Build:
     program = shutil.which(NAME)
     if program is None:
         raise EngineUnfit(
-            f"there is no {NAME} on the PATH; install llama.cpp (docs/reference/engines.md), or leave --engine out"
+            f"there is no {NAME} on the PATH; install llama.cpp (see halo-forge manual engines), or leave --engine out"
         )
     version_line = re.search(r"^version: (.*)", _run_with_option(program, "--version"), re.MULTILINE)
     version = "-".join(re.findall(r"[\w.]+", version_line[1])) if version_line else "0"

@@ -12,7 +12,7 @@ from halo_forge.models.remote.credentials import Credentials
 from halo_forge.models.remote.spelling import local_advice
 
 _MAX_SHOWN_SERVERS = 3
-_MANUAL = "docs/reference/servers.md#keys"
+_MANUAL = "halo-forge manual servers"
 
 
 class Recipient(NamedTuple):
@@ -52,7 +52,7 @@ def check_keys(recipients: Iterable[Recipient]) -> list[str]:
             raise ModelError(f"the key in {origins} would go to {titles}; give each its own key, in {variables}")
         if len(by_server) > 1:
             servers = first_few(list(by_server), _MAX_SHOWN_SERVERS)
-            warnings.append(f"the key in {origins} goes to several servers: {servers} ({_MANUAL})")
+            warnings.append(f"the key in {origins} goes to several servers: {servers} (see {_MANUAL})")
     return warnings
 
 

@@ -32,11 +32,12 @@ def apps_readings(problem: Problem) -> list[OtherReading]:
     ]
 
 
-def _with_apps_readings(problem: Problem) -> Problem:
-    """The problem in which the `apps_readings` count without a reference."""
+def with_apps_readings(problem: Problem, *, needs_reference: bool) -> Problem:
+    """The problem with `OtherReading.needs_reference` set in its `apps_readings`."""
     of_apps = apps_readings(problem)
     readings = (
-        replace(reading, needs_reference=False) if reading in of_apps else reading for reading in problem.other_readings
+        replace(reading, needs_reference=needs_reference) if reading in of_apps else reading
+        for reading in problem.other_readings
     )
     return problem.with_readings(tuple(readings))
 
@@ -51,7 +52,7 @@ def with_habits_of_file(problems: Sequence[Problem]) -> tuple[Problem, ...]:
         return tuple(problems)
 
     wrapped = filter(_may_be_wrapped, called)
-    opened = {one.id: _with_apps_readings(one) for one in wrapped if _is_untyped(one)}
+    opened = {one.id: with_apps_readings(one, needs_reference=False) for one in wrapped if _is_untyped(one)}
     return tuple(opened.get(problem.id, problem) for problem in problems)
 
 

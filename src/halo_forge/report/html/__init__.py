@@ -31,7 +31,6 @@ from markupsafe import Markup
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
-from halo_forge.report.caveat_text import Severity
 from halo_forge.report.comparison_text import Cell, without_empty_columns
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
@@ -44,6 +43,7 @@ from halo_forge.results.companion_files import ResultEvidence, evidence_of, join
 from halo_forge.results.raft_run import RaftRun
 from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject
+from halo_forge.types.caveat_kinds import Severity
 from halo_forge.version import __version__
 
 _SCRIPTS = (

@@ -17,7 +17,7 @@ from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
-from halo_forge.report.caveat_text import CaveatLine, Severity, remark_line
+from halo_forge.report.caveat_text import CaveatLine, remark_line
 from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
 from halo_forge.report.comparison_text import (
     DISTINGUISHABLE,
@@ -55,6 +55,7 @@ from halo_forge.results.stages import stage_numbers
 from halo_forge.results.tries import first_try, solved_in_any_try
 from halo_forge.results.unfinished import is_running
 from halo_forge.types import Caveat, Outcome
+from halo_forge.types.caveat_kinds import Severity
 
 MAX_SETTING_CHARS = 160
 _MIN_STAGES = 3  # the fewest training stages for which a curve is drawn

@@ -211,7 +211,7 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any], *, origin: st
         folder, content = "", dict(source)
     else:
         path = str(expand_user_path(source))
-        origin, folder, content = quote_path(path), os.path.dirname(path), read_toml(path, "docs/reference/suites.md")
+        origin, folder, content = quote_path(path), os.path.dirname(path), read_toml(path, "halo-forge manual suites")
     with within(origin):
         raw_models, raw_benchmarks = content.pop("models", ()), content.pop("benchmarks", ())
         shared = _parse_table(content, _KEYS, folder, "models", "benchmarks")

@@ -90,7 +90,7 @@ class FunctionTask:
         if verdict.outcome in _MAY_NEED_ONE_PROCESS and (reason := test_run.why_one_process_may_help()):
             in_process_problem = replace(problem, in_process=True, stop_at_first_failure=True)
             if run_tests(checkout, in_process_problem, code).verdict().passed:
-                advice = 'to judge it there, set "in_process": true (docs/reference/from-repo.md)'
+                advice = 'to judge it there, set "in_process": true (see halo-forge manual from-repo)'
                 raise NeedsOneProcess(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
         return verdict
 

@@ -138,7 +138,7 @@ class Record:
         if self.outcome is None and self.tester.gone is not None:  # the suite caught the exception
             self.fail_with(*self._exit_failure())
         if self.outcome is None and not self.tester.was_used:
-            self.fail_with(JUDGE_ERROR, "the tests never use the solution (docs/reference/tests.md says how they can)")
+            self.fail_with(JUDGE_ERROR, "the tests never use the solution (see halo-forge manual tests)")
         outcome = "accepted" if self.outcome is None else self.outcome
         self.write(
             {

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from halo_forge._util.image_parts import ALL_TOOLS, require_parts
+from halo_forge._util.image_parts import require_parts
 from halo_forge.data.from_repo.commits.installing import download_packages, install_node_project, node_clients
 from halo_forge.data.from_repo.commits.log import Log
 from halo_forge.data.from_repo.commits.recognition import detect_runners
@@ -15,6 +15,7 @@ from halo_forge.data.from_repo.commits.runners import PYTEST
 from halo_forge.data.from_repo.commits.suites import count_test_files
 from halo_forge.data.from_repo.environments import FoundEnvironment
 from halo_forge.data.from_repo.request import SetRequest
+from halo_forge.host import ALL_TOOLS
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.tasks.dependencies.installed.base import paths_named
 from halo_forge.tasks.dependencies.python.declared import python_requirements

@@ -147,7 +147,7 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
         if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:  # "jq: not found"
             yield f"the sandbox does not show {quote_path(program)}; install {name} below /usr"
         else:
-            where = "" if container_host() is None else " in the container (docs/reference/container.md#your-packages)"
+            where = "" if container_host() is None else " in the container (see halo-forge manual container)"
             yield f"{quote(name)} is missing; install the dependencies of the tests{where}"
     yield from (f"{quote_path(path)} {why}" for path, why in files.omitted.items() if why == NOT_CHECKED_OUT)
 

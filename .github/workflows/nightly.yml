@@ -1,0 +1,46 @@
+# The parts of `make nightly`, side by side.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  part:
+    strategy:
+      fail-fast: false
+      matrix:
+        part:
+          - limits
+          - unit
+          - verdicts
+          - properties
+          - contract
+          - disturbed
+          - e2e
+          - plain-programs
+          - plain-rest
+          - engines-contract
+          - engines-rest
+          - installs
+          - extras
+          - servers
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12
+      options: --privileged --init  # the strict sandbox needs namespaces
+    steps:
+      - run: apt-get update -qq && apt-get install -y -qq bzip2 ca-certificates curl g++ git make python3-venv
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/tools compilers
+      - run: .ci/tools programs /opt/programs && echo /opt/programs/bin >>"$GITHUB_PATH"
+      - run: make nightly-${{ matrix.part }}
+        timeout-minutes: 45

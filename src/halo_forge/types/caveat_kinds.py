@@ -1,0 +1,142 @@
+"""The kinds of `Caveat`. Each declares how serious it is, and what a merge of shards does with it.
+
+docs/reference/results.md says what each kind means.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum, IntEnum, auto
+
+LATER = "_later"  # ends the kind of a caveat about the tries after the first
+
+
+class Severity(IntEnum):
+    """What a caveat means for the score, the most serious first."""
+
+    FAULT = 0  # the number is wrong or incomplete
+    WARNING = 1  # the number is right for these settings, but other settings may change it
+    NOTE = 2  # the number is right within a point, or a pass proves less than a reader may assume
+
+
+class Merge(Enum):
+    """How the caveats of shards become those of the merged result."""
+
+    FIND_AGAIN = auto()  # the merged samples, problems and settings show it
+    KEEP = auto()  # only the shard's own run could see it
+    ADD_PROBLEMS = auto()  # like KEEP, in one caveat that counts the problems of all shards
+
+
+@dataclass(frozen=True, slots=True)
+class CaveatKind:
+    """What is true of all caveats of a kind.
+
+    Attributes:
+        text: a wording without counts. Notes show it, and `Merge.ADD_PROBLEMS` puts the count into ``{problems}``.
+        is_about_model: whether it still holds when ``benchmark score`` judges the samples again.
+        is_about_whole_run: whether it keeps its severity however few samples it concerns.
+        is_about_later_tries: whether it leaves the score of the first try alone.
+    """
+
+    severity: Severity
+    merge: Merge = Merge.FIND_AGAIN
+    text: str = ""
+    is_about_model: bool = False
+    is_about_whole_run: bool = False
+    is_about_later_tries: bool = False
+
+
+_FAULT, _WARNING = CaveatKind(Severity.FAULT), CaveatKind(Severity.WARNING)
+
+CAVEAT_KINDS = {
+    # Samples or verdicts are missing, or come from another source.
+    "unfinished": CaveatKind(Severity.FAULT, is_about_whole_run=True),
+    "incomplete": CaveatKind(Severity.FAULT, is_about_whole_run=True),
+    "not_judged": _FAULT,
+    "unjudgeable": _FAULT,
+    "needs_one_process": _FAULT,
+    "mixed_revisions": _FAULT,
+    "other_revision": _FAULT,
+    "mixed_prompts": _WARNING,
+    "unknown_problems": _WARNING,
+    # The model and its server.
+    "learned": CaveatKind(
+        Severity.WARNING, Merge.ADD_PROBLEMS, text="the model was trained on {problems}", is_about_model=True
+    ),
+    "adapter_unused": CaveatKind(Severity.WARNING, Merge.KEEP, is_about_model=True),
+    "weights_changed": CaveatKind(Severity.WARNING, Merge.KEEP, is_about_model=True),
+    "other_model": _FAULT,
+    "several_models": _WARNING,
+    "refused": _WARNING,
+    "redrawn": _WARNING,
+    "filtered": _WARNING,
+    "setting_refused": _WARNING,
+    "thought_anyway": _WARNING,
+    "high_temperature": _WARNING,
+    "identical_samples": _WARNING,
+    # Limits.
+    "prompt_cut": _FAULT,
+    "prompt_too_long": _WARNING,
+    "context_full": _WARNING,
+    "output_cap": _WARNING,
+    "cut_off": _WARNING,
+    "only_reasoning": _WARNING,
+    # The answers.
+    "perhaps_drafts": _FAULT,
+    "token_markers": _WARNING,
+    "empty_answers": _WARNING,
+    "repeated_prompt": _WARNING,
+    "no_body": _WARNING,
+    "looping_answers": _WARNING,
+    "chat_as_completion": _WARNING,
+    "other_language": _WARNING,
+    "no_main": _WARNING,
+    "no_output": _WARNING,
+    "common_failure": _WARNING,
+    # The problems and their tests.
+    "only_compiled": CaveatKind(
+        Severity.NOTE, text="there are no tests, so answers were only compiled, and any that compiles passes"
+    ),
+    "in_process": CaveatKind(
+        Severity.NOTE, text="tests ran in one process with the model's code, so a model that cheats could forge a pass"
+    ),
+    "not_official_images": CaveatKind(
+        Severity.NOTE, text="the tests did not run in SWE-bench's official images (see halo-forge manual swe-bench)"
+    ),
+    "no_tests": _FAULT,
+    "idle_tests": _FAULT,
+    "reference_fails": CaveatKind(Severity.WARNING, Merge.KEEP),
+    "unread_key": _WARNING,
+    "changed_cell": _WARNING,
+    "values_as_input": _WARNING,
+    "plain_calls": _WARNING,
+    "no_time_limit": _WARNING,
+    "no_statement": _WARNING,
+    "compared_by_content": _WARNING,
+    "edited_tasks": _WARNING,
+    "visible_tests": _WARNING,
+    # The machine.
+    "missing_package": _FAULT,
+    "old_compiler": _FAULT,
+    "missing_library": _WARNING,
+    # Agents.
+    "agent_step_limit": _WARNING,
+    "agent_context_full": _WARNING,
+    "agent_format_errors": _WARNING,
+    "agent_cost_limit": _WARNING,
+    "agent_crashed": _WARNING,
+    "agent_hung": _WARNING,
+    # Later tries. Other kinds concern them with the ending `LATER`.
+    "full_feedback": CaveatKind(Severity.WARNING, is_about_later_tries=True),
+    "conversation_too_long": CaveatKind(Severity.WARNING, is_about_later_tries=True),
+    # Other tools and plug-ins.
+    "lost_trials": _WARNING,
+    "trial_exceptions": _WARNING,
+    "partial_rewards": _WARNING,
+    "other": _WARNING,
+}
+
+
+def caveat_kind(name: str) -> CaveatKind:
+    """The kind of this name. An unknown one, such as that of a plug-in or a newer version, is a warning."""
+    return CAVEAT_KINDS.get(name.removesuffix(LATER), _WARNING)
