@@ -158,7 +158,7 @@ site: | $(BIN)/pip
 # The README's picture. tools/manual/picture.py says where its results come from.
 RESULTS ?= results
 picture: $(VENV)/installed-dev
-	$(BIN)/python -m tools.manual.picture $(patsubst %,$(RESULTS)/%.json,Llama-3.1-8B Qwen2.5-7B Llama-3.3-70B Qwen2.5-32B)
+	$(BIN)/python -m tools.manual.picture $(RESULTS)
 
 format: $(VENV)/installed-dev
 	$(BIN)/ruff check --no-cache --fix

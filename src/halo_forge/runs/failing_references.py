@@ -68,6 +68,8 @@ def _stub_findings(
     tried = {problem.id: problem for problem in (*_spread(suspects, _MAX_STUBS), *others)}
     with ThreadPoolExecutor(judging.local_workers) as pool:
         verdicts = list(pool.map(partial(judge_stub, judging.verifier), tried.values()))
+    if judging.cluster is not None:  # stubs are not samples of the run
+        judging.cluster.reset_counts()
 
     passing = (tried[verdict.problem_id] for verdict in verdicts if verdict.passed)
     if weak := [problem for problem in passing if not set_warnings.has_idle_test(problem)]:

@@ -195,6 +195,11 @@ class ClusterVerifier:
         with self._changed:
             return {**self._cluster.description, "machines": dict(sorted(self._samples_by_machine.items()))}
 
+    def reset_counts(self) -> None:
+        """Leave what was judged so far out of the `description`."""
+        with self._changed:
+            self._samples_by_machine.clear()
+
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         """Return the local tool versions. Machines with other versions are left out."""
         return self._inner.prepare(languages)
