@@ -17,7 +17,7 @@ from halo_forge.models.hub import fetch
 from halo_forge.models.sizing import this_machine
 from halo_forge.training.examples import write_examples
 from halo_forge.training.job import FIGURES, Job, TrainSettings, prepare_environment
-from halo_forge.training.memory import Device, ModelShape, TrainingMemory
+from halo_forge.training.memory import Device, TrainingMemory, describe_base
 from support.thinkers import examples_of, losses_of_trl, thinker
 
 MIXED = [500, 800, 1500, 2500, 4000, 7000, 12_000, 20_000]
@@ -51,7 +51,7 @@ def mixed(peer: str) -> None:
 def estimate(hub_id: str, lengths: list[int]) -> None:
     base = fetch(hub_id)
     for length in lengths:
-        planned = TrainingMemory(ModelShape.of(base), Device.of(this_machine()), TrainSettings()).expected(length)
+        planned = TrainingMemory(describe_base(base), Device.of(this_machine()), TrainSettings()).expected(length)
         peak, _, _ = measure([sys.executable, *TRAINER], base, [length], steps=1)
         print(f"{length} tokens: {planned / 1e9:.2f} GB planned, {peak / 1e9:.2f} GB measured: {planned / peak:.2f}")
 

@@ -25,16 +25,8 @@ import peft
 import torch
 import transformers
 
-from halo_forge.models.transformers.load import (
-    context_of,
-    float32_bytes,
-    load,
-    quantization_of,
-    read_config,
-    read_eos_ids,
-    read_prompt_tokenizer,
-    stored_dtype_name,
-)
+from halo_forge.models.transformers.describe import describe, read_config
+from halo_forge.models.transformers.load import as_sampled, load, read_eos_ids, read_prompt_tokenizer
 from halo_forge.models.transformers.slots import TorchSlots, prefill, unsupported_reason
 from support.small_models import bytes_tokenizer, in_4_bits, in_fp8
 
@@ -94,7 +86,7 @@ def test_the_language_model_of_a_larger_one(kind: str, tmp_path: Path) -> None:
     weights = Checkpoint(tmp_path)
     config = read_config(weights)
     assert unsupported_reason(config, linear=True) is None
-    assert (context_of(config), read_eos_ids(weights), stored_dtype_name(config)) == (640, {2}, "bfloat16")
+    assert (describe(weights).context, read_eos_ids(weights), describe(weights).dtype) == (640, {2}, "bfloat16")
     ids = torch.tensor([PROMPT])
     expected = model.generate(ids, attention_mask=torch.ones_like(ids), max_new_tokens=12, do_sample=False)
     assert written(load(weights, "cpu", "float32")) == expected[0, len(PROMPT) :].tolist()
@@ -135,9 +127,8 @@ def logits(model: Any) -> Any:
 @pytest.mark.parametrize("quantized", [in_fp8, in_4_bits])
 def test_quantised_weights_keep_their_scales(quantized: Any, plain: Path) -> None:
     weights = Checkpoint(quantized(plain))
-    config = read_config(weights)
     size = (plain / "model.safetensors").stat().st_size
-    assert float32_bytes(weights, config) == pytest.approx(size, rel=0.05)
+    assert describe(weights).unpacked.bytes_in("float32") == pytest.approx(size, rel=0.05)
     expected = logits(load(Checkpoint(plain), "cpu", "float32"))
     floats, kept = load(weights, "cpu", "float32"), load(weights, "cpu", "float32", keep_quantized=True)
     assert {parameter.dtype for parameter in floats.parameters()} == {torch.float32}
@@ -158,24 +149,25 @@ def test_an_adapter_is_merged_into_quantised_weights(quantized: Any, plain: Path
         warnings.simplefilter("ignore", FutureWarning)  # PEFT asks transformers by a name that is going out of use
         tuned = peft.get_peft_model(load(base, "cpu", "float32"), lora).eval()
     tuned.save_pretrained(tmp_path / "adapter")
-    merged = load(Checkpoint(base.base, (tmp_path / "adapter",)), "cpu", "float32", keep_quantized=True)
+    merged = load(Checkpoint(base.base, (tmp_path / "adapter",)), "cpu", "float32")
     assert torch.allclose(logits(merged), logits(tuned), atol=1e-4)
-    assert quantization_of(merged.config) is None
+    assert getattr(merged.config, "quantization_config", None) is None
 
 
 @pytest.mark.parametrize(
     ("quantization", "keep", "said"),
     [
         ({"quant_method": "gptq", "bits": 4}, False, "gptq weights, which can neither be trained nor merged"),
-        ({"quant_method": "gptq", "bits": 4}, True, r"cannot be loaded .* GPTQ .* requires optimum"),
+        ({"quant_method": "gptq", "bits": 4}, True, r"gptq weights: .* GPTQ .* requires optimum"),
         ({"quant_method": "modelopt"}, True, "modelopt weights, which transformers .* does not know"),
     ],
 )
 def test_weights_that_cannot_be_used(quantization: dict[str, Any], keep: bool, said: str, plain: Path) -> None:
     settings = json.loads((plain / "config.json").read_text())
     (plain / "config.json").write_text(json.dumps(settings | {"quantization_config": quantization}))
+    weights = Checkpoint(plain)
     with pytest.raises(ModelError, match=said) as caught:
-        load(Checkpoint(plain), "cpu", "float32", keep_quantized=keep)
+        as_sampled(weights, describe(weights), "cpu") if keep else load(weights, "cpu", "float32")
     assert "\n" not in str(caught.value)
 
 

@@ -37,7 +37,7 @@ from halo_forge.models.gguf_export.convert import needs_quantizer, write_gguf
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, write_known_model
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.transformers.load import read_config
+from halo_forge.models.transformers.describe import read_config
 from support.fidelity import Reference, problems
 from support.packable import MODELS, random_model
 from support.small_gguf import WORDS, Reader

@@ -12,7 +12,7 @@ from unittest import mock
 
 import pytest
 
-from halo_forge.models import registry
+from halo_forge.models import registry, sizing
 from halo_forge.models.base import Placement, SamplingSettings, capabilities
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp import LlamaCppEngine, kv_cache, library, program
@@ -71,7 +71,7 @@ def test_our_own_llama_cpp_gets_as_many_layers_as_fit(share: float, layers: int,
 def test_replicas_of_llama_cpp_have_room_for_the_weights_and_the_context(
     share: float, layout: str, small_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    needed = LlamaCppEngine(small_file, SETTINGS, 100).replica_size().weights
+    needed = LlamaCppEngine(small_file, SETTINGS, 100).replica_size().stored_bytes
     assert needed > small_file.stat().st_size
     monkeypatch.setattr(
         library, "gpus", lambda: [Gpu(f"CUDA{n}", 3 * GIBIBYTE + int(share * needed)) for n in range(4)]
@@ -89,6 +89,18 @@ def cuda(small_directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(torch.cuda, "get_device_properties", lambda _: card)
     monkeypatch.setattr(torch.cuda, "device_count", lambda: 1)
     monkeypatch.setattr(torch.cuda, "mem_get_info", lambda: (GIBIBYTE, 8 * GIBIBYTE))
+
+
+@pytest.mark.usefixtures("cuda")
+@pytest.mark.parametrize(("available", "reserved", "expected"), [(6, 0, 6), (100, 5, 3), (0, 0, 1)])
+def test_the_page_cache_is_free_for_a_gpu_that_shares_main_memory(
+    available: int, reserved: int, expected: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The driver reports 1 of 8 GiB as free. Without any available main memory, it has a part of its own."""
+    monkeypatch.setattr(sizing, "free_memory", lambda: available * GIBIBYTE)
+    monkeypatch.setattr(sizing, "_UNIFIED_LIMIT", 100)  # whatever this machine has
+    monkeypatch.setattr("torch.cuda.memory_reserved", lambda: reserved * GIBIBYTE)
+    assert sizing.free_gpu_memory() == expected * GIBIBYTE
 
 
 class ShortOfMemory:
@@ -117,7 +129,7 @@ def test_vllm_has_the_models_context_until_it_says_how_much_fits(
 ) -> None:
     from transformers import AutoConfig
 
-    from halo_forge.models.transformers.load import context_of
+    from halo_forge.models.transformers.describe import context_of
     from halo_forge.models.vllm import engine as vllm
     from halo_forge.solvers.episodes import probe
 

@@ -38,7 +38,7 @@ from halo_forge.training.examples import (
     write_examples,
 )
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings, check_figures, read_figures
-from halo_forge.training.memory import ModelShape
+from halo_forge.training.memory import describe_base
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
 from halo_forge.training.resources import model_bytes
@@ -127,15 +127,15 @@ def test_a_model_without_one_hidden_size_is_refused_in_the_plan(tmp_path: Path) 
     transformers.AutoConfig.for_model("blt").save_pretrained(tmp_path)
     save_file({"weight": torch.zeros(1)}, tmp_path / "model.safetensors")
     with pytest.raises(UserError, match="blt has no hidden_size"):
-        ModelShape.of(tmp_path)
+        describe_base(tmp_path)
 
 
-def test_weights_of_an_unnamed_type_are_planned_in_float32_as_they_are_saved(base: Path) -> None:
+def test_weights_of_an_unnamed_type_have_the_type_of_their_headers(base: Path) -> None:
     in_float32 = model_bytes(base)
     file = base / "model.safetensors"
     save_file({name: tensor.half() for name, tensor in load_file(file).items()}, file)
     edit(base / "config.json", dtype=None)
-    assert model_bytes(base) == pytest.approx(in_float32, rel=0.05)
+    assert model_bytes(base) == in_float32 // 2
 
 
 # What counts in the loss

@@ -33,7 +33,7 @@ from halo_forge.training import child, sft
 from halo_forge.training.continuations import as_continuation, failing
 from halo_forge.training.examples import from_teacher, load_tokenizer, write_examples
 from halo_forge.training.job import FINAL_MODEL, Job, TrainSettings, check_figures, read_figures
-from halo_forge.training.memory import ModelShape
+from halo_forge.training.memory import describe_base
 from halo_forge.training.micro_batches import MemoryLimits
 from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths
@@ -176,8 +176,8 @@ def test_micro_batches_keep_trls_padding(base: Path, tmp_path: Path, monkeypatch
 
 def test_a_models_kernels_are_known_from_its_configuration(base: Path, tmp_path: Path) -> None:
     transformers.AutoConfig.for_model("qwen3_5_text").save_pretrained(tmp_path)
-    assert ModelShape.of(tmp_path).kernels == ("flash-linear-attention", "causal-conv1d")
-    assert ModelShape.of(base).kernels == ()
+    assert describe_base(tmp_path).kernels == ("fla", "causal_conv1d")
+    assert describe_base(base).kernels == ()
 
 
 @pytest.mark.nightly

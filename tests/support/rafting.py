@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from halo_forge.models.description import KvCache, ModelDescription
 from halo_forge.training.job import TrainFigures, TrainingStep
-from halo_forge.training.memory import ModelShape
 from halo_forge.training.select import TrainingCandidate
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, Verdict
 
 ACCEPTED, WRONG = Outcome.ACCEPTED, Outcome.WRONG_ANSWER
-QWEN3_8B = ModelShape(
+QWEN3_8B = ModelDescription(
     parameters=8_190_000_000, stored_bytes=16_380_000_000, linear=6_950_000_000, adapter_per_rank=2_730_000,
     layers=36, hidden=4096, intermediate=12_288, vocabulary=151_936, context=40_960,
+    cache=KvCache(per_token=147_456, heads=8),
 )  # fmt: skip
 
 

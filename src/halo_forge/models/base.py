@@ -446,6 +446,15 @@ def library_errors(what: str, advice: str = "") -> Iterator[None]:
         raise ModelError(f"{message}; {advice}" if advice else message) from error
 
 
+def dtype_of_tensors(tensors: Iterable[tuple[str, int]]) -> str | None:
+    """A model's data type, from the type and the size of each tensor in the headers of its safetensors files.
+
+    The largest tensor of floats decides. Scales and routers may have another type, but they are small.
+    """
+    names = {"F32": "float32", "F16": "float16", "BF16": "bfloat16"}
+    return max(((size, names[kind]) for kind, size in tensors if kind in names), default=(0, None))[1]
+
+
 def is_url(model: str) -> bool:
     """Whether ``--model`` is the address of a server."""
     return model.lower().startswith(("http://", "https://"))

@@ -103,6 +103,7 @@ def _load_model_and_tokenizer(gguf: Path, header: GGUFHeader, isolated: Path) ->
             gguf_file=isolated.name,
             dtype=torch.float32,
             local_files_only=True,
+            trust_remote_code=False,
             output_loading_info=True,
             quantization_config=transformers.GgufConfig(dequantize=True),  # otherwise the weights stay quantised
         )
@@ -127,7 +128,9 @@ def _load_tokenizer(gguf: Path, pre_tokenizer_name: str | None) -> Any:
     import transformers
     from tokenizers import pre_tokenizers
 
-    tokenizer = transformers.AutoTokenizer.from_pretrained(gguf.parent, gguf_file=gguf.name, local_files_only=True)
+    tokenizer = transformers.AutoTokenizer.from_pretrained(
+        gguf.parent, gguf_file=gguf.name, local_files_only=True, trust_remote_code=False
+    )
     del tokenizer.init_kwargs["local_files_only"]  # it would be saved as a setting of the tokenizer
     if pre_tokenizer_name == "smollm":  # transformers does not know this rule, and would not split digits
         tokenizer.backend_tokenizer.pre_tokenizer = pre_tokenizers.Sequence(

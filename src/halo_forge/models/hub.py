@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -12,6 +13,7 @@ import huggingface_hub as hf  # this is fast, because it imports its submodules 
 
 from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
 from halo_forge.errors import ModelError, stop_if_cancelled
+from halo_forge.models.base import dtype_of_tensors
 from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
 from halo_forge.models.remote.spelling import spelling_advice
 
@@ -126,7 +128,23 @@ def fetch_description(hub_id: str, folder: Path) -> Path | None:
 
     with _translate_errors(hub_id), disable_progress_bars():
         hf.snapshot_download(hub_id, local_dir=folder, allow_patterns=_DESCRIPTION_PATTERNS, ignore_patterns="*/*")
-    return None if (folder / "adapter_config.json").exists() else folder
+    if (folder / "adapter_config.json").exists():
+        return None
+
+    with suppress(Exception), disable_progress_bars():  # a mirror may not serve parts of files
+        _add_dtype(hub_id, folder / "config.json")
+    return folder
+
+
+def _add_dtype(hub_id: str, config_file: Path) -> None:
+    """gpt-oss's configuration names no data type. Our copy then gets the one in the headers of the weights."""
+    config = json.loads(config_file.read_bytes())
+    if any(part.get(key) for part in (config, config.get("text_config") or {}) for key in ("dtype", "torch_dtype")):
+        return
+
+    headers = hf.HfApi().get_safetensors_metadata(hub_id).files_metadata.values()
+    tensors = ((one.dtype, one.parameter_count) for header in headers for one in header.tensors.values())
+    config_file.write_text(json.dumps(config | {"dtype": dtype_of_tensors(tensors)}))
 
 
 def _list_remote_files(repository: str) -> tuple[str, Files]:

@@ -61,7 +61,7 @@ KEEPER = EngineKeeper()
 
 
 def _can_serve(opened: EngineRequest, engine: LocalEngine, wanted: EngineRequest) -> bool:
-    if engine.info.runs_as == (f"cuda {wanted.options.get('dtype')}",) and not opened.options:
+    if (engine.info.runs_as or ())[:1] == (f"cuda {wanted.options.get('dtype')}",) and not opened.options:
         opened = replace(opened, options={"dtype": wanted.options["dtype"]})  # it has chosen that type by itself
     return wanted.source.engine == engine.info.engine and _fixed_part(wanted) == _fixed_part(opened)
 

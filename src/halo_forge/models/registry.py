@@ -72,7 +72,7 @@ _CHECKPOINT_ENGINES = {"openvino": "OpenVinoEngine", "transformers": "Transforme
 _GPU_FILES = ("/proc/driver/nvidia/version", "/dev/kfd", "/dev/dxg")  # created by CUDA, ROCm and WSL drivers
 TORCH_ENGINES = ("transformers", "vllm")  # those that run on torch's GPUs
 _OPTION_ENGINES = (*GGUF_ENGINES, *TORCH_ENGINES)
-_DTYPES = ("float32", "bfloat16", "float16")
+_TRANSFORMERS_OPTIONS = {"dtype": ("float32", "bfloat16", "float16"), "adapter": ("merged",)}
 # Settings that are newer than the plug-in API, so a plug-in has to declare that it supports them.
 _OPT_IN_SETTINGS = (*OFF_VALUES, "thinking", "reasoning_effort", "request_fields", "stop_after_code")
 BACKENDS = {
@@ -292,8 +292,11 @@ def check_request(request: EngineRequest) -> None:
         from halo_forge.models.llamacpp.options import LlamaOptions
 
         LlamaOptions.parse(request.options)
-    if request.options and source.engine == "transformers" and not _is_only_a_dtype(request.options):
-        raise ModelError(f"--engine-option: engine transformers takes only dtype, which is {' or '.join(_DTYPES)}")
+    if request.options and source.engine == "transformers" and not _suits_transformers(request.options):
+        dtypes = " or ".join(_TRANSFORMERS_OPTIONS["dtype"])
+        raise ModelError(
+            f"--engine-option: engine transformers takes only dtype, which is {dtypes}, and adapter=merged"
+        )
     if request.settings.request_fields and source.engine in _LOCAL_ENGINES:
         raise ModelError(f"--request-field is for servers; engine {source.engine} sends no requests")
     if source.engine in BACKENDS:
@@ -304,8 +307,8 @@ def check_request(request: EngineRequest) -> None:
         require_parts("llamacpp")
 
 
-def _is_only_a_dtype(options: Mapping[str, str]) -> bool:
-    return set(options) == {"dtype"} and options["dtype"] in _DTYPES
+def _suits_transformers(options: Mapping[str, str]) -> bool:
+    return all(value in _TRANSFORMERS_OPTIONS.get(name, ()) for name, value in options.items())
 
 
 def _require_engine(source: ModelSource) -> None:

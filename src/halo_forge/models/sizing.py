@@ -1,22 +1,25 @@
-"""Measures this machine and a Hugging Face model for `halo_forge.models.layout`. No weights are read or downloaded."""
+"""Measures this machine for `halo_forge.models.layout`, and checks a hub's model against it before its download."""
 
 from __future__ import annotations
 
 import os
 import tempfile
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, convert_errors
 from halo_forge.host import own_command
 from halo_forge.models import hub
-from halo_forge.models.cards import card_count
-from halo_forge.models.directories import Checkpoint
-from halo_forge.models.layout import Card, Machine, ModelSize
+from halo_forge.models.base import limit_openmp_spinning
+from halo_forge.models.description import ModelDescription
+from halo_forge.models.directories import MODEL_FILE, Checkpoint
+from halo_forge.models.layout import Card, EngineChoice, Machine, sampling_shortage
+from halo_forge.models.packages import not_installed
 from halo_forge.sandbox.cgroups import free_memory
 
 _FIRST_WITH_BFLOAT16 = 8  # as a major compute capability
+_UNIFIED_LIMIT = 0.9  # of main memory, for a GPU that shares it. The system and the judge need the rest
 _WSL_DRIVER = "/dev/dxg"  # it lends main memory to a full card
 
 
@@ -27,37 +30,71 @@ def this_machine() -> Machine:
     from halo_forge.models.transformers.load import has_fast_bfloat16
 
     found = map(torch.cuda.get_device_properties, range(torch.cuda.device_count() if torch.cuda.is_available() else 0))
-    cards = tuple(Card(card.total_memory, card.major >= _FIRST_WITH_BFLOAT16) for card in found)
+    cards = tuple(Card(_card_memory(card), card.major >= _FIRST_WITH_BFLOAT16) for card in found)
     return Machine(cards, free_memory(), has_fast_bfloat16("cpu"))
 
 
-def model_size(weights: Checkpoint, file_bytes: int) -> ModelSize:
-    """The size of a loaded model. Its files may have more, such as vision layers, but only they show a quantisation."""
-    from halo_forge.models.transformers import load
-
-    config, size = load.read_config(weights), file_bytes
-    if not (is_quantized := load.quantization_of(config) is not None):
-        with suppress(ModelError):  # vLLM may know an architecture that transformers can't build
-            size = load.count_parameters(weights, config) * load.stored_dtype(config).itemsize
-
-    return ModelSize(size, load.stored_dtype_name(config), is_quantized, load.attention_heads(config))
+def _card_memory(card: Any) -> int:
+    """An integrated GPU that reports more than main memory has its own part, which the BIOS has set aside."""
+    main_memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    shares = getattr(card, "is_integrated", False) and card.total_memory <= 1.01 * main_memory
+    return int(min(card.total_memory, _UNIFIED_LIMIT * main_memory) if shares else card.total_memory)
 
 
-def check_before_download(hub_id: str | None, shortage: Callable[[Path, int, Machine], str | None]) -> None:
-    """Raise `ModelError` if a model that is still to be downloaded will not fit the GPUs.
+def free_gpu_memory() -> int:
+    """The bytes that this process can still allocate on its GPU."""
+    import torch
 
-    `shortage` gets a folder with its configuration, and the bytes to download. A model that is here is simply tried.
+    free, card = int(torch.cuda.mem_get_info()[0]), torch.cuda.get_device_properties(0)
+    if not getattr(card, "is_integrated", False):
+        return free
+
+    # The driver counts the page cache as used, although the kernel gives it up.
+    unused = _card_memory(card) - int(torch.cuda.memory_reserved())
+    return max(0, min(unused, max(free, free_memory())))
+
+
+Shortage = Callable[[Checkpoint, ModelDescription, Machine], str | None]
+"""Says why a model will not fit a machine. Raises `ModelError` if its format rules it out."""
+
+
+def check_before_download(hub_id: str | None, shortage: Shortage) -> None:
+    """Raise `ModelError` if a model that is still to be downloaded has the wrong format, or will not fit the GPUs.
+
+    A model that is here is simply tried.
     """
-    if hub_id is None or not card_count() or os.path.exists(_WSL_DRIVER):
+    if hub_id is None or not_installed(["torch", "transformers"]) or not (missing := hub.missing_bytes(hub_id)):
         return
-    if not (machine := this_machine()).cards or not (missing := hub.missing_bytes(hub_id)):
+    limit_openmp_spinning()
+    try:
+        from halo_forge.models.transformers.describe import describe
+    except ImportError:  # it is broken, and the engine says so
         return
 
     with tempfile.TemporaryDirectory() as temporary:
         try:
             folder = hub.fetch_description(hub_id, Path(temporary))
-            reason = None if folder is None else shortage(folder, missing, machine)
-        except ModelError:  # the run itself reports that, with the model's real path
+        except ModelError:  # the download reports that
             return
-    if reason is not None:
+        if folder is None or not (folder / MODEL_FILE).is_file():
+            return
+        with convert_errors(ModelError, to=lambda why: ModelError(why.replace(temporary, hub_id))):
+            weights, machine = Checkpoint(folder), this_machine()
+            reason = shortage(weights, describe(weights, missing), machine)
+
+    if reason is not None and machine.cards and not os.path.exists(_WSL_DRIVER):
         raise ModelError(f"{reason}; to try it anyway, first run `{own_command()} models pull {hub_id}`")
+
+
+def refuse_sampling(hub_id: str | None, engine: EngineChoice) -> None:
+    """`check_before_download` for an engine on torch."""
+
+    def shortage(weights: Checkpoint, model: ModelDescription, machine: Machine) -> str | None:
+        if engine.name == "transformers":
+            from halo_forge.models.transformers.load import as_sampled
+
+            model = as_sampled(weights, model, "cuda" if machine.cards else "cpu")
+        advice = f"give {'a smaller' if model.format else 'a quantised'} model, or a GGUF file"
+        return sampling_shortage(model, machine, engine, advice) if machine.cards else None
+
+    check_before_download(hub_id, shortage)

@@ -63,7 +63,7 @@ class EarlierProblems:
 
 def kept_dtype(model: ModelRecord) -> dict[str, str]:
     """The option that keeps the data type of a run on a GPU. For transformers, it depends on the release and card."""
-    device, _, dtype = " ".join(model.runs_as or settings_in_version(model.engine_version)).partition(" ")
+    device, _, dtype = " ".join((model.runs_as or settings_in_version(model.engine_version))[:1]).partition(" ")
     return {"dtype": dtype} if (model.engine, device) == ("transformers", "cuda") else {}
 
 

@@ -15,14 +15,15 @@ from halo_forge.models import fim, gguf
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, capabilities
 from halo_forge.models.cards import card_count, cards_per_replica, idle_note
 from halo_forge.models.defaults import describe_sampling, with_model_sampling
+from halo_forge.models.description import UNMERGED
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.function import FunctionEngine
 from halo_forge.models.keeping import KEEPER
-from halo_forge.models.layout import EngineChoice, Machine, sampling_shortage
+from halo_forge.models.layout import EngineChoice
 from halo_forge.models.preview import users_files
 from halo_forge.models.prompt_style import prompt_choice, with_name_warning
 from halo_forge.models.registry import TORCH_ENGINES, EngineRequest, ModelSource, fallback
-from halo_forge.models.sizing import check_before_download, model_size
+from halo_forge.models.sizing import refuse_sampling
 from halo_forge.problems.fingerprints import Fingerprint
 from halo_forge.runs import costs, opening_notes
 from halo_forge.runs.earlier_versions import kept_dtype
@@ -173,20 +174,19 @@ def _open(
 
 
 def refuse_too_large(source: ModelSource, spec: RunSpec) -> None:
-    """Raise `ModelError` for a hub's model that will not fit its GPUs, before it is downloaded."""
-    choice = EngineChoice(source.engine, spec.gpus, spec.engine_option)
-
-    def shortage(folder: Path, file_bytes: int, machine: Machine) -> str | None:
-        advice = "give a quantised model, such as a GGUF file"
-        return sampling_shortage(model_size(Checkpoint(folder), file_bytes), machine, choice, advice)
-
+    """Raise `ModelError` for a hub's model that its engine can't load or fit, before it is downloaded."""
     if source.engine in TORCH_ENGINES:
-        check_before_download(source.hub_id, shortage)
+        refuse_sampling(source.hub_id, EngineChoice(source.engine, spec.gpus, spec.engine_option))
 
 
 def _open_engine(request: ModelRequest, first_choice: EngineRequest) -> OpenedModel:
     source, stored_choice = first_choice.source, _stored_fallback(request, first_choice)
     engine = KEEPER.open(_with_stored_dtype(request, stored_choice or first_choice))
+    if UNMERGED in (engine.info.runs_as or ()) and _was_merged(request):
+        engine.close()  # nothing is loaded yet
+        source = replace(source, engine="transformers", otherwise=None)
+        options = {**first_choice.options, "adapter": "merged"}
+        return _open_engine(request, replace(first_choice, source=source, options=options))
     request = replace(request, own_name=engine.info.name)
 
     if engine.info.engine == source.otherwise:
@@ -200,9 +200,15 @@ def _open_engine(request: ModelRequest, first_choice: EngineRequest) -> OpenedMo
 
 
 def _with_stored_dtype(request: ModelRequest, choice: EngineRequest) -> EngineRequest:
-    if choice.source.engine != "transformers" or choice.options:
+    if choice.source.engine != "transformers":
         return choice
-    return replace(choice, options=kept_dtype(request.stored_run().model))
+    return replace(choice, options={**kept_dtype(request.stored_run().model), **choice.options})
+
+
+def _was_merged(request: ModelRequest) -> bool:
+    """Whether the stored run has samples of an adapter that was merged, as every adapter was up to version 1.6."""
+    stored = request.stored_run().model
+    return stored.engine == "transformers" and UNMERGED not in (stored.runs_as or ())
 
 
 def _stored_fallback(request: ModelRequest, first_choice: EngineRequest) -> EngineRequest | None:

@@ -19,13 +19,15 @@ from halo_forge.errors import pip_install, pluralise
 from halo_forge.models import hub
 from halo_forge.models.cards import GpuChoice, idle_note
 from halo_forge.models.dequantize import unpacked_path
+from halo_forge.models.description import KERNEL_PACKAGES, ModelDescription
 from halo_forge.models.layout import EngineChoice, Machine
+from halo_forge.models.packages import not_installed
 from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import ModelSource
 from halo_forge.training.enums import KeepMerged
 from halo_forge.training.job import Speeds, TrainFigures, TrainSettings
 from halo_forge.training.machine_plan import Choices, MachinePlan, plan_machine
-from halo_forge.training.memory import Device, ModelShape
+from halo_forge.training.memory import Device
 from halo_forge.training.micro_batches import peak_tokens
 from halo_forge.training.resources import DiskNeeds
 from halo_forge.types.plan import Expected, PlannedTraining, TrainingPlan
@@ -77,7 +79,7 @@ def unknown_note(source: ModelSource) -> str:
     return f"time, memory and disk space are not known until {source.name} is here as safetensors"
 
 
-def estimate(work: Work, shape: ModelShape, machine: Machine, trial: TrainFigures | None = None) -> TrainingPlan:
+def estimate(work: Work, shape: ModelDescription, machine: Machine, trial: TrainFigures | None = None) -> TrainingPlan:
     """The plan of `work`. Its speed is that of the `trial`, or without one, that of a matrix product."""
     length = min(work.long_example, work.settings.max_length or work.long_example)
     most_examples = max((training.examples for training in work.trainings), default=0)
@@ -86,7 +88,7 @@ def estimate(work: Work, shape: ModelShape, machine: Machine, trial: TrainFigure
     settings, memory, device = work.settings.shared_by(work.processes), plan.memory, plan.memory.device
     tokens = peak_tokens(length, settings.at_once)
     precision = f"{device.dtype}, with weights in 4 bits" if settings.load_in_4bit else device.dtype
-    least, expected = memory.needed(tokens, checkpointing=True), memory.expected(tokens)
+    least, expected = memory.needed(tokens, checkpointing=True, length=length), memory.expected(tokens, length)
     examples = f"for examples of {length:,} tokens in {precision}; {device.title} has {format_bytes(device.memory)}"
     if work.processes > 1:
         examples = (
@@ -97,7 +99,7 @@ def estimate(work: Work, shape: ModelShape, machine: Machine, trial: TrainFigure
     disk = work.disk.total(work.disk.keep)
     option = " with --keep-merged chosen" if work.disk.keep is KeepMerged.CHOSEN else ""
     if memory.merges_in_files:
-        option += f", and {format_bytes(shape.stored_bytes)} more while one is merged"
+        option += f", and {format_bytes(shape.unpacked_bytes)} more while one is merged"
     main_memory = f"in addition to GPU memory; this machine has {format_bytes(machine.main_memory)} free"
 
     return TrainingPlan(
@@ -124,8 +126,9 @@ def _idle_cards(work: Work, plan: MachinePlan, machine: Machine) -> Iterator[str
         yield note
 
 
-def _kernel_warnings(shape: ModelShape, device: Device) -> Iterator[str]:
-    if not (packages := shape.kernels if device.kind == "cpu" else shape.missing_kernels):
+def _kernel_warnings(shape: ModelDescription, device: Device) -> Iterator[str]:
+    modules = shape.kernels if device.kind == "cpu" else not_installed(shape.kernels)
+    if not (packages := [KERNEL_PACKAGES[module] for module in modules]):
         return
     advice = "they need a GPU" if device.kind == "cpu" else f"run: {pip_install(*packages)}"
     yield f"the model lacks its fast kernels, so it needs more time and memory than planned; {advice}"
@@ -160,7 +163,7 @@ def _duration(work: Work, plan: MachinePlan, trial: TrainFigures | None) -> Expe
     return Expected(round(fixed_s + low), round(fixed_s + high), assumption)
 
 
-def _product_speeds(shape: ModelShape, device: Device) -> Speeds | None:
+def _product_speeds(shape: ModelDescription, device: Device) -> Speeds | None:
     """Time one matrix, and scale that to the model. A real run must not: this process would keep a GPU's memory."""
     import torch
 

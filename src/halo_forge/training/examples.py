@@ -180,7 +180,7 @@ def read_examples(path: Path) -> list[Example]:
 
 
 def context_length(base: Path) -> int:
-    from halo_forge.models.transformers.load import context_of, read_config
+    from halo_forge.models.transformers.describe import context_of, read_config
 
     return context_of(read_config(resolve(base)))
 

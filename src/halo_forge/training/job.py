@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from halo_forge.errors import TrainingError, pluralise
 from halo_forge.models.cards import card_count, card_variables
+from halo_forge.models.description import why_not_4_bits
 from halo_forge.store import files
 from halo_forge.store.lines import decode_as, encode_document
 from halo_forge.training.enums import DEFAULT_LAYERS, Layers
@@ -203,7 +204,7 @@ class Speeds(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class TrainFigures:
-    """The metrics of a finished training.
+    """The metrics of a finished training. Those that need the whole model are ``None`` if it exceeds the GPU.
 
     Attributes:
         pass_steps: steps in one pass over the examples.
@@ -232,11 +233,11 @@ class TrainFigures:
     sum_lr: float
     weight_change: float
     relative_change: float
-    kl_to_base: float
-    same_greedy: int
+    kl_to_base: float | None
+    same_greedy: int | None
     prompts_checked: int
     logit_gap: float | None
-    rounding_gap: float
+    rounding_gap: float | None
     tokens: int | None
     seconds: float
     device: str
@@ -319,7 +320,7 @@ def check_figures(figures: TrainFigures) -> None:
 def memory_advice(job: Job, stage: str) -> str:
     """What to do if memory ran out in this stage of a job."""
     options = ["--max-length"] if stage == TRAINING_STAGE and not job.trial else []
-    if stage in (LOADING_STAGE, TRAINING_STAGE) and not job.settings.load_in_4bit:
+    if stage in (LOADING_STAGE, TRAINING_STAGE) and not job.settings.load_in_4bit and not why_not_4_bits(job.base):
         options.append("--load-in-4bit")
     if stage in (LOADING_STAGE, TRAINING_STAGE) and (cards := card_count()) > job.processes:
         options.append(f"--train-gpus {cards}")

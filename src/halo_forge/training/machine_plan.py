@@ -7,23 +7,25 @@ machine: the trial and the restarts of `halo_forge.training.micro_batches` show 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from halo_forge._util.text import format_bytes
+from halo_forge.models.description import ModelDescription
+from halo_forge.models.directories import Checkpoint
 from halo_forge.models.layout import (
     PROCESS_BYTES,
     EngineChoice,
     Layout,
     Machine,
-    is_tight,
+    context_shortage,
     plan_layout,
     sampling_shortage,
 )
 from halo_forge.models.sizing import check_before_download
 from halo_forge.training.job import TrainSettings, largest_batch, with_many_steps
-from halo_forge.training.memory import Device, ModelShape, TrainingMemory
+from halo_forge.training.memory import Device, TrainingMemory, check_trainable
 from halo_forge.training.micro_batches import MICRO_BATCH_TOKENS
 
+_SHORT_EXAMPLE = 100  # tokens; `TrainingMemory.longest_example` counts in hundreds
 _WITHOUT_SAMPLING = "--load-in-4bit does not change that, so sample it with a server, and use sft train"
 
 
@@ -63,7 +65,7 @@ class MachinePlan:
 
 
 def plan_machine(
-    shape: ModelShape, machine: Machine, choices: Choices, examples: int = 0, length: int = MICRO_BATCH_TOKENS
+    shape: ModelDescription, machine: Machine, choices: Choices, examples: int = 0, length: int = MICRO_BATCH_TOKENS
 ) -> MachinePlan:
     """The plan for so many `examples`, of which the longest has `length` tokens."""
     settings = choices.settings
@@ -73,24 +75,26 @@ def plan_machine(
     if choices.may_grow_batch:
         batch = with_many_steps(largest_batch(ranks), settings.epochs * examples)
 
+    trained = shape.unpacked  # it has to be sampled too, and a quantised base takes no more
     layout, obstacles, warnings = None, [], []
     if choices.engine is not None and machine.cards:
-        layout = plan_layout(shape.size, machine, choices.engine)
-        if (shortage := sampling_shortage(shape.size, machine, choices.engine, _WITHOUT_SAMPLING)) is not None:
+        layout = plan_layout(trained, machine, choices.engine)
+        if (shortage := sampling_shortage(trained, machine, choices.engine, _WITHOUT_SAMPLING)) is not None:
             obstacles.append(shortage)
-        elif is_tight(shape.size, machine, layout):
-            warnings.append(f"the weights leave the GPU hardly any room for sampling; {_WITHOUT_SAMPLING}")
-    elif choices.engine is not None and shape.stored_bytes > machine.main_memory:
-        what = f"the model's {format_bytes(shape.stored_bytes)} will not fit into this machine for sampling"
-        obstacles.append(f"{what}; {_WITHOUT_SAMPLING}")
+        elif (shortage := context_shortage(trained, machine, choices.engine)) is not None:
+            warnings.append(f"{shortage}; {_WITHOUT_SAMPLING}")
+    elif choices.engine is not None and trained.stored_bytes > machine.main_memory:
+        what = f"the model's {format_bytes(trained.stored_bytes)} will not fit into this machine for sampling"
+        obstacles.append(f"{what}: it has {format_bytes(machine.main_memory)} free; {_WITHOUT_SAMPLING}")
 
     if (longest := memory.longest_example()) < min(length, shape.context):
         advice = ", or else ".join(_remedies(memory, machine, ranks, length)) or "train a smaller model"
         if longest:
-            what = f"examples of more than about {longest:,} tokens will not fit, and have to be left out"
+            why = ", because transformers has no fused attention for this model" if shape.has_eager_attention else ""
+            what = f"examples of more than about {longest:,} tokens will not fit{why}, and have to be left out"
             warnings.append(f"{what}; {advice}")
         else:
-            obstacles.append(f"the model will not fit into {memory.device.title} for training; {advice}")
+            obstacles.append(f"{_training_shortage(memory)}; {advice}")
 
     main_memory = (
         max(memory.main_memory(ranks), PROCESS_BYTES * (layout.cards if layout else 0)) if machine.cards else 0
@@ -102,19 +106,31 @@ def plan_machine(
 
 
 def refuse_before_download(hub_id: str | None, choices: Choices) -> None:
-    """Raise `ModelError` if the plan for a model that is still to be downloaded has an obstacle."""
+    """Raise `ModelError` if a model that is still to be downloaded can't be trained, or its plan has an obstacle."""
 
-    def first_obstacle(folder: Path, _file_bytes: int, machine: Machine) -> str | None:
-        return next(iter(plan_machine(ModelShape.of(folder), machine, choices).obstacles), None)
+    def first_obstacle(_weights: Checkpoint, model: ModelDescription, machine: Machine) -> str | None:
+        check_trainable(model, in_4_bits=choices.settings.load_in_4bit)
+        return next(iter(plan_machine(model, machine, choices).obstacles), None) if machine.cards else None
 
     check_before_download(hub_id, first_obstacle)
 
 
-def _memory_on(ranks: int, shape: ModelShape, machine: Machine, settings: TrainSettings, length: int) -> TrainingMemory:
+def _training_shortage(memory: TrainingMemory) -> str:
+    shape, device = memory.shape, memory.device
+    needed, there = format_bytes(memory.needed(_SHORT_EXAMPLE, checkpointing=True)), format_bytes(device.memory)
+    shortage = f"the model will not fit into {device.title} for training: it needs about {needed}, and has {there}"
+    if memory.settings.load_in_4bit and shape.experts:
+        shortage += f", because its {format_bytes(shape.experts * device.float_bytes)} of experts are not quantised"
+    return shortage
+
+
+def _memory_on(
+    ranks: int, shape: ModelDescription, machine: Machine, settings: TrainSettings, length: int
+) -> TrainingMemory:
     return TrainingMemory(shape, Device.of(machine, ranks), settings).on(ranks, length)
 
 
-def _useful_ranks(shape: ModelShape, machine: Machine, choices: Choices, length: int) -> int:
+def _useful_ranks(shape: ModelDescription, machine: Machine, choices: Choices, length: int) -> int:
     """The most ranks that do as well as any other number. A small or old card would hold back all the others."""
 
     def merit(ranks: int) -> tuple[int, bool, bool, int]:
@@ -131,6 +147,8 @@ def _remedies(memory: TrainingMemory, machine: Machine, ranks: int, length: int)
     cards, in_4_bits = max(ranks, len(machine.cards)), replace(memory.settings, load_in_4bit=True)
 
     def effect(option: str, count: int, settings: TrainSettings) -> list[str]:
+        if settings.load_in_4bit and memory.shape.why_not_4_bits is not None:
+            return []
         longest = _memory_on(count, memory.shape, machine, settings, length).longest_example()
         return [f"with {option}, about {longest:,} tokens fit"] if longest > memory.longest_example() else []
 

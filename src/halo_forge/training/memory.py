@@ -1,20 +1,18 @@
-"""Calculates the memory of a training process from a model's configuration. No weights are read.
+"""Calculates the memory of a training process from a model's description. No weights are read.
 
 benchmarks/raft/memory.py compares the formula with measurements.
 """
 
 from __future__ import annotations
 
-import inspect
-import sys
 from bisect import bisect_right
 from dataclasses import dataclass, replace
-from importlib.util import find_spec
 from pathlib import Path
 
-from halo_forge.errors import UserError
+from halo_forge.errors import ModelError
+from halo_forge.models.description import ModelDescription
 from halo_forge.models.directories import resolve
-from halo_forge.models.layout import PROCESS_BYTES, Machine, ModelSize
+from halo_forge.models.layout import PROCESS_BYTES, Machine
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.resources import OPTIMISER_COPIES
 
@@ -29,8 +27,25 @@ _MERGING_COPIES = 5  # of the largest matrix in float32, while it is merged and 
 _GATHERED_LAYERS = 3  # with sharded weights: the current layer, the next one, and its buffer
 _BACKWARD_LAYERS = 1.5  # the activations of the current layer with their gradients
 _OVERHEAD = {"cpu": 0.5, "cuda": 0.0}  # a share of all layers' activations, fitted to the measured peaks
-# The modules of the kernels that transformers uses if they are installed, and their packages.
-_KERNELS = {"fla": "flash-linear-attention", "causal_conv1d": "causal-conv1d", "mamba_ssm": "mamba-ssm"}
+EAGER_SCORE_BYTES = 8  # attention that is not fused saves two float32 numbers for each head and each pair of tokens
+
+
+def describe_base(base: Path, *, in_4_bits: bool = False) -> ModelDescription:
+    """Describe the model that is to be trained. Raises `ModelError` if it can't be trained in this way."""
+    from halo_forge.models.transformers.describe import describe
+
+    model = describe(resolve(base))
+    check_trainable(model, in_4_bits=in_4_bits)
+    return model
+
+
+def check_trainable(model: ModelDescription, *, in_4_bits: bool) -> None:
+    from halo_forge.models.transformers.load import check_4_bits
+
+    if model.why_untrainable is not None:
+        raise ModelError(model.why_untrainable)
+    if in_4_bits:
+        check_4_bits(model)
 
 
 def loss_bytes(tokens: float, vocabulary: int, device: str) -> int:
@@ -62,86 +77,10 @@ class Device:
 
 
 @dataclass(frozen=True, slots=True)
-class ModelShape:
-    """The sizes of a model.
-
-    Attributes:
-        linear: the parameters that bitsandbytes quantises. Embeddings, the output layer and fused experts are not.
-        adapter_per_rank: the parameters of an adapter of rank 1.
-        kernels: the packages that would make the model faster on a GPU.
-        dtype: that of `stored_bytes`.
-        unmapped_bytes: the weights that loading has to compute, so that they can't stay in their files.
-    """
-
-    parameters: int
-    stored_bytes: int
-    linear: int
-    adapter_per_rank: int
-    layers: int
-    hidden: int
-    intermediate: int
-    vocabulary: int
-    context: int
-    kernels: tuple[str, ...] = ()
-    heads: int = 1
-    dtype: str = "bfloat16"
-    unmapped_bytes: int = 0
-
-    @classmethod
-    def of(cls, base: Path, *, in_4_bits: bool = False) -> ModelShape:
-        """Raises `UserError` if the model can't be trained in this way."""
-        import torch
-
-        from halo_forge.models.transformers import load
-
-        weights = resolve(base)
-        config = load.read_config(weights)
-        text = config.get_text_config()
-        if not hasattr(text, "hidden_size"):
-            raise UserError(
-                f"the model type {config.model_type} has no hidden_size, which training needs; choose another"
-            )
-        if in_4_bits:
-            load.check_4_bits(weights, config)
-
-        model = load.empty_model(weights, config)
-        output, source = model.get_output_embeddings(), inspect.getsource(sys.modules[type(model).__module__])
-        linear = [one.weight for one in model.modules() if isinstance(one, torch.nn.Linear) and one is not output]
-        intermediate = getattr(text, "intermediate_size", None)
-        experts = sum(one.numel() for one in model.parameters() if one.ndim == 3)  # most files have them one by one
-        is_converted = weights.adapters or load.quantization_of(config) is not None
-        return cls(
-            parameters=model.num_parameters(),
-            stored_bytes=model.num_parameters() * load.stored_dtype(config).itemsize,
-            linear=sum(matrix.numel() for matrix in linear),
-            adapter_per_rank=sum(sum(matrix.shape) for matrix in linear),
-            layers=text.num_hidden_layers,
-            hidden=text.hidden_size,
-            intermediate=intermediate if isinstance(intermediate, int) else 4 * text.hidden_size,
-            vocabulary=text.vocab_size,
-            context=load.context_of(config),
-            # transformers names them only in decorators, and in a warning when the model runs.
-            kernels=tuple(package for module, package in _KERNELS.items() if f'"{module}"' in source),
-            heads=load.attention_heads(config),
-            dtype=load.stored_dtype_name(config),
-            unmapped_bytes=(model.num_parameters() if is_converted else experts) * load.stored_dtype(config).itemsize,
-        )
-
-    @property
-    def size(self) -> ModelSize:
-        """That of a trained model, which is never quantised."""
-        return ModelSize(self.stored_bytes, self.dtype, heads=self.heads)
-
-    @property
-    def missing_kernels(self) -> tuple[str, ...]:
-        return tuple(name for module, name in _KERNELS.items() if name in self.kernels and find_spec(module) is None)
-
-
-@dataclass(frozen=True, slots=True)
 class TrainingMemory:
     """The peak memory of one training process, in bytes."""
 
-    shape: ModelShape
+    shape: ModelDescription
     device: Device
     settings: TrainSettings
     shards: int = 1  # the number of processes over which the frozen layers are spread
@@ -151,53 +90,74 @@ class TrainingMemory:
         fits = self.needed(length, checkpointing=True) <= self.device.memory
         return replace(self, shards=1 if fits else ranks)
 
-    def needed(self, tokens: int, *, checkpointing: bool) -> int:
-        """For a micro-batch with this many tokens."""
-        shape, device = self.shape, self.device
-        quantised = shape.linear if self.settings.load_in_4bit else 0
-        weights = quantised * _4_BIT_BYTES + (shape.parameters - quantised) * device.float_bytes
+    def needed(self, tokens: int, *, checkpointing: bool, length: int | None = None) -> int:
+        """For a micro-batch with this many tokens, in examples of this `length`, or else in one."""
+        shape, device, weights = self.shape, self.device, self._weights
         layers = max(0, weights - 2 * shape.vocabulary * shape.hidden * device.float_bytes)  # embeddings stay whole
         weights -= layers * max(0, 1 - 1 / self.shards - _GATHERED_LAYERS / shape.layers)
         adapter = 4 * (1 + OPTIMISER_COPIES) * self.settings.rank * shape.adapter_per_rank
 
         layer = 4 * (9 * shape.hidden + 4 * shape.intermediate)  # also in bfloat16, as the adapter copies its inputs
-        saved = shape.layers * (shape.hidden * device.float_bytes if checkpointing else layer)
+        scores = EAGER_SCORE_BYTES * shape.heads * (length or tokens) if shape.has_eager_attention else 0
+        saved = shape.layers * (shape.hidden * device.float_bytes if checkpointing else layer + scores)
         saved += int(_OVERHEAD[device.kind] * shape.layers * layer)
-        step = tokens * (saved + _BACKWARD_LAYERS * layer) + loss_bytes(tokens, shape.vocabulary, device.kind)
+        step = tokens * (saved + _BACKWARD_LAYERS * (layer + scores)) + loss_bytes(
+            tokens, shape.vocabulary, device.kind
+        )
         merging = self._merging_bytes if device.kind == "cpu" else 0
         return int(_LIBRARY_BYTES + adapter + max(_WEIGHT_FACTOR * weights + step, merging))
+
+    @property
+    def _weights(self) -> float:
+        shape = self.shape
+        if not self.settings.load_in_4bit:
+            return shape.parameters * self.device.float_bytes
+
+        weights = shape.linear * _4_BIT_BYTES + (shape.parameters - shape.linear) * self.device.float_bytes
+        # A publisher may have left further layers in 16 bits. Before the download, the size of the files is not known.
+        return max(weights, shape.stored_bytes) if shape.stored_bytes < shape.unpacked_bytes else weights
 
     @property
     def merges_in_files(self) -> bool:
         """Whether the model is merged on the CPU as it is stored, which takes its size in temporary files."""
         shape, device = self.shape, self.device
         if device.kind == "cpu":
-            return shape.dtype == "float32" or MERGING_MEMORY * shape.size.converted("float32") > device.memory
-        return (self.settings.load_in_4bit or self.shards > 1) and MERGING_MEMORY * shape.stored_bytes > device.memory
+            return shape.dtype == "float32" or MERGING_MEMORY * 4 * shape.parameters > device.memory
+        return (self.settings.load_in_4bit or self.shards > 1) and MERGING_MEMORY * shape.unpacked_bytes > device.memory
+
+    @property
+    def _unmapped_bytes(self) -> int:
+        """The weights that loading has to compute, so that they can't stay in their files, as most experts can't."""
+        shape = self.shape
+        is_converted = shape.has_adapter or shape.format is not None
+        return shape.unpacked_bytes * (shape.parameters if is_converted else shape.experts) // shape.parameters
 
     @property
     def _merging_bytes(self) -> int:
-        return self.shape.unmapped_bytes + _MERGING_COPIES * 4 * self.shape.hidden * self.shape.intermediate
+        return self._unmapped_bytes + _MERGING_COPIES * 4 * self.shape.hidden * self.shape.intermediate
 
     def main_memory(self, ranks: int) -> int:
         """What a training on GPUs needs beside them, with the command's own process. Mapped files don't count."""
-        shape, loaded = self.shape, 0.0
-        if self.shards > 1:  # each rank loads the whole model before it keeps its share
-            quantised = shape.linear if self.settings.load_in_4bit else 0
-            converted = (shape.parameters - quantised) * self.device.float_bytes
-            loaded = quantised * _4_BIT_BYTES + (
-                shape.unmapped_bytes if shape.dtype == self.device.dtype else converted
-            )
+        shape, in_4_bits, loaded = self.shape, self.settings.load_in_4bit, 0.0
+        if shape.format is not None and not in_4_bits:  # each rank unpacks the model before it moves it to its card
+            loaded = self._weights
+        elif self.shards > 1:  # each rank loads the whole model before it keeps its share
+            packed = shape.linear * _4_BIT_BYTES if in_4_bits else 0
+            loaded = packed + self._unmapped_bytes if shape.dtype == self.device.dtype else self._weights
 
-        embeddings = shape.vocabulary * shape.hidden * self.device.float_bytes  # the largest tensor that is saved
-        merging = self._merging_bytes if self.merges_in_files else embeddings
+        merging = shape.vocabulary * shape.hidden * self.device.float_bytes  # the largest tensor that is saved
+        if self.merges_in_files:
+            merging = self._merging_bytes
+        elif shape.format is not None:  # it is unpacked again to be merged, in float32 if the card has room for that
+            in_float32 = 4 * shape.parameters
+            merging = in_float32 if MERGING_MEMORY * in_float32 <= self.device.memory else shape.unpacked_bytes
         return int(PROCESS_BYTES + max(ranks * (PROCESS_BYTES + loaded), PROCESS_BYTES + merging))
 
-    def expected(self, tokens: int) -> int:
+    def expected(self, tokens: int, length: int | None = None) -> int:
         """Like the trainer, this uses gradient checkpointing only if memory is short."""
-        loaded, fast = (self.needed(count, checkpointing=False) for count in (0, tokens))
+        loaded, fast = (self.needed(count, checkpointing=False, length=length) for count in (0, tokens))
         is_short = fast - loaded > USABLE_MEMORY_SHARE * (self.device.memory - loaded)
-        return self.needed(tokens, checkpointing=is_short or self.shards > 1)
+        return self.needed(tokens, checkpointing=is_short or self.shards > 1, length=length)
 
     def longest_example(self) -> int:
         """The tokens of the longest example that fits; 0 if none does."""

@@ -55,8 +55,6 @@ class DiskNeeds:
 
 def model_bytes(base: Path) -> int:
     """The size of a model that is trained from `base`. It is not quantised, even if the base is."""
-    from halo_forge.models.transformers.load import count_parameters, read_config, stored_dtype
+    from halo_forge.models.transformers.describe import describe
 
-    weights = resolve(base)
-    config = read_config(weights)
-    return int(count_parameters(weights, config) * stored_dtype(config).itemsize)
+    return describe(resolve(base)).unpacked_bytes

@@ -20,6 +20,7 @@ from halo_forge._util.loader_names import is_loader
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import StoreError, TrainingError, UserError, convert_errors, pluralise
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.description import ModelDescription
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
 from halo_forge.models.preview import missing_download
 from halo_forge.models.prompt_style import trained_style
@@ -57,7 +58,7 @@ from halo_forge.training.job import (
     with_many_steps,
 )
 from halo_forge.training.machine_plan import plan_machine, refuse_before_download
-from halo_forge.training.memory import ModelShape
+from halo_forge.training.memory import describe_base
 from halo_forge.training.micro_batches import left_out_warning
 from halo_forge.training.outputs import training_outputs
 from halo_forge.training.phases import Trainer, check_installed
@@ -135,7 +136,7 @@ def dry_run(spec: SftSpec, listener: Listener, cancel: threading.Event) -> DryRu
             notes.append(f"{paths.root} is complete already; --fresh trains again")
         else:
             check_writable(paths.root, str(paths.root))
-            shape = ModelShape.of(base, in_4_bits=spec.load_in_4bit)
+            shape = describe_base(base, in_4_bits=spec.load_in_4bit)
             _, data = _read_examples(spec, base, listener, cancel)
             work = _checked_work(spec, base, shape, data.examples)
             if left_out := [length for one in data.examples if (length := len(one.input_ids)) > work.long_example]:
@@ -202,7 +203,7 @@ def _train(
     done_marker.refuse_if_locked(paths.root)
     check_movable(paths.root, paths.earlier_work(spec))
 
-    shape = ModelShape.of(base, in_4_bits=spec.load_in_4bit)
+    shape = describe_base(base, in_4_bits=spec.load_in_4bit)
     tokenizer, data = _read_examples(spec, base, listener, cancel)
     examples, work = data.examples, _checked_work(spec, base, shape, data.examples)
 
@@ -247,7 +248,7 @@ def _read_examples(
     return tokenizer, data
 
 
-def _checked_work(spec: SftSpec, base: Path, shape: ModelShape, examples: Sequence[Example]) -> Work:
+def _checked_work(spec: SftSpec, base: Path, shape: ModelDescription, examples: Sequence[Example]) -> Work:
     """The work of learning these examples. It is refused if they are too few, or if the disk is too small."""
     all_lengths = [len(example.input_ids) for example in examples]
     if not (lengths := [length for length in all_lengths if length <= (spec.max_length or length)]):

@@ -210,7 +210,7 @@ def training_figures(figures: TrainFigures) -> JSONObject:
         "weight_change": figures.weight_change,
         "relative_weight_change": figures.relative_change,
         "kl_to_base": figures.kl_to_base,
-        "same_greedy": f"{figures.same_greedy} of {figures.prompts_checked}",
+        "same_greedy": None if figures.same_greedy is None else f"{figures.same_greedy} of {figures.prompts_checked}",
         "log_prob_gap_after_merging": figures.logit_gap,
         "log_prob_gap_after_rounding": figures.rounding_gap,
         "update_kept_after_rounding": figures.update_kept,

@@ -9,18 +9,32 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from halo_forge.errors import ModelError
-from halo_forge.models.layout import Card, EngineChoice, Machine, ModelSize, plan_layout
+from halo_forge.models.description import KvCache, ModelDescription
+from halo_forge.models.layout import (
+    Card,
+    EngineChoice,
+    Machine,
+    context_shortage,
+    plan_layout,
+    sampling_shortage,
+    unified_share,
+)
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.machine_plan import Choices, MachinePlan, plan_machine
-from halo_forge.training.memory import ModelShape
 
 GB = 10**9
 
 
-def shape(billions: float, layers: int, hidden: int, inner: int, heads: int, vocabulary: int = 152_064) -> ModelShape:
+def shape(
+    billions: float, layers: int, hidden: int, inner: int, heads: int, vocabulary: int = 152_064
+) -> ModelDescription:
     count, adapter = int(billions * 1e9), layers * (9 * hidden + 3 * inner)
     linear = count - 2 * vocabulary * hidden
-    return ModelShape(count, 2 * count, linear, adapter, layers, hidden, inner, vocabulary, 32_768, heads=heads)
+    return ModelDescription(
+        2 * count, context=32_768, heads=heads, cache=KvCache(layers * 8 * 512, heads=8), parameters=count,
+        linear=linear, adapter_per_rank=adapter, layers=layers, hidden=hidden, intermediate=inner,
+        vocabulary=vocabulary,
+    )  # fmt: skip
 
 
 MODELS = {  # Qwen2.5-Coder, and Llama 3
@@ -123,23 +137,84 @@ def test_main_memory_limits_the_processes() -> None:
     ],
 )
 def test_a_model_gets_the_cards_that_it_needs(engine: EngineChoice, gb: int, cards: int, expected: str) -> None:
-    layout = plan_layout(ModelSize(gb * GB, heads=24), Machine((RTX_4090,) * cards, 62 * GB), engine)
+    layout = plan_layout(ModelDescription(gb * GB, heads=24), Machine((RTX_4090,) * cards, 62 * GB), engine)
     options = [f"{name}={value}" for name, value in layout.options.items() if name != "dtype"]
     assert " ".join([str(layout), *options]) == expected
 
 
 def test_the_users_groups_have_to_divide_the_cards() -> None:
     with pytest.raises(ModelError, match="give a multiple"):
-        plan_layout(ModelSize(1), MACHINES["eight H100s"], EngineChoice("vllm", 3, {"tensor_parallel_size": "2"}))
+        plan_layout(
+            ModelDescription(1), MACHINES["eight H100s"], EngineChoice("vllm", 3, {"tensor_parallel_size": "2"})
+        )
 
 
 @given(st.lists(st.sampled_from([T4, RTX_4090, H100, Card(4 * GB)]), min_size=1, max_size=8), st.integers(1, 200))
 def test_all_cards_hold_whatever_fits_without_the_option(cards: list[Card], gb: int) -> None:
-    model, machine = ModelSize(gb * GB), Machine(tuple(cards), 62 * GB)
+    model, machine = ModelDescription(gb * GB), Machine(tuple(cards), 62 * GB)
     for name in ("transformers", "vllm"):
         without, on_all = (plan_layout(model, machine, EngineChoice(name, gpus)) for gpus in (None, "all"))
         assert on_all.fits >= without.fits
         assert on_all.options["dtype"] == without.options["dtype"]
 
     for group in plan_layout(model, machine, EngineChoice("llamacpp", "all")).groups:
-        assert len(group) == len(cards) or sum(cards[card].memory for card in group) >= model.weights
+        assert len(group) == len(cards) or sum(cards[card].memory for card in group) >= model.stored_bytes
+
+
+AWQ_32B = replace(MODELS["32B"], stored_bytes=19_300_000_000, format="awq")
+
+
+@pytest.mark.parametrize(
+    ("model", "tokens", "expected"),
+    [
+        (AWQ_32B, 4000, "2 replicas"),
+        (AWQ_32B, 32_000, "split over 2 GPUs tensor_parallel_size"),
+        (replace(AWQ_32B, format="bitsandbytes nf4"), 32_000, "split over 2 GPUs pipeline_parallel_size"),
+        (replace(AWQ_32B, cache=KvCache(40_000, 200_000, window=1024)), 32_000, "2 replicas"),
+    ],
+)
+def test_no_copies_are_made_whose_context_would_cut_answers(
+    model: ModelDescription, tokens: int, expected: str
+) -> None:
+    engine, machine = replace(ALL, tokens=tokens), MACHINES["two 4090s"]
+    layout = plan_layout(model, machine, engine)
+    assert " ".join([str(layout), *(layout.options.keys() - {"dtype"})]) == expected
+    assert context_shortage(model, machine, engine) is None
+
+
+def test_a_shortage_states_the_memory() -> None:
+    short = context_shortage(AWQ_32B, MACHINES["4090"], replace(ALL, tokens=32_000))
+    assert "room for about 11,600 tokens in 1 GPU with 25 GB" in str(short)
+    assert "66 GB will not fit into 2 GPUs with 51 GB" in planned("32B", MACHINES["two 4090s"]).obstacles[0]
+
+
+@pytest.mark.parametrize(("gb", "share"), [(10, 0.6), (61.1, 1.0)])
+def test_on_unified_memory_vllm_gets_what_the_plan_has_counted(gb: float, share: float) -> None:
+    model, card = ModelDescription(int(gb * GB)), Card(int(62.5 * 2**30))
+    assert sampling_shortage(model, Machine((card,), 120 * GB), ALL, "") is None
+    assert unified_share(model, card, card.memory, 1000) == share
+
+
+def test_4_bits_are_advised_only_for_a_model_that_takes_them() -> None:
+    fp8 = replace(MODELS["32B"], stored_bytes=33 * GB, format="fp8", why_not_4_bits="it has fp8 weights")
+    (obstacle,) = plan_machine(fp8, MACHINES["4090"], Choices(TrainSettings())).obstacles
+    assert obstacle.endswith(NO_TRAINING)
+
+
+def test_experts_are_named_as_the_reason_why_4_bits_do_not_help() -> None:
+    mixture = replace(MODELS["32B"], linear=GB, experts=29 * GB)
+    (obstacle,) = plan_machine(mixture, MACHINES["4090"], Choices(TrainSettings(load_in_4bit=True))).obstacles
+    assert "58 GB of experts are not quantised" in obstacle
+
+
+def test_each_rank_unpacks_a_quantised_base_in_main_memory() -> None:
+    fp8 = replace(MODELS["32B"], stored_bytes=33 * GB, format="fp8")
+    plan = plan_machine(fp8, MACHINES["eight H100s"], Choices(TrainSettings(), ranks=2))
+    assert plan.main_memory > 2 * fp8.unpacked_bytes
+
+
+def test_eager_attention_limits_the_length_of_examples() -> None:
+    machine, choices = Machine((H100,), 200 * GB), Choices(TrainSettings())
+    assert not plan_machine(MODELS["7B"], machine, choices, length=20_000).warnings
+    (warning,) = plan_machine(replace(MODELS["7B"], has_eager_attention=True), machine, choices, length=20_000).warnings
+    assert "no fused attention" in warning

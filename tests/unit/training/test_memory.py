@@ -63,7 +63,7 @@ def test_a_length_that_has_fitted_is_never_left_out() -> None:
         (24, 12_000, {}, ["have to be left out; with --load-in-4bit, about"]),
         (24, 12_000, {"load_in_4bit": True}, []),
         (24, 12_000, {"max_length": 3000}, []),
-        (12, 1000, {}, ["for sampling", "will not fit into the GPU for training; with --load-in-4bit"]),
+        (12, 1000, {}, ["for sampling", "and has 13 GB; with --load-in-4bit"]),
         (4, 1000, {}, ["for sampling", "train a smaller model"]),
     ],
 )
@@ -74,7 +74,7 @@ def test_the_plan_names_what_helps_a_model_fit(gb: int, length: int, settings: A
 
 
 def test_the_plan_names_missing_kernels(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge.training.memory.find_spec", lambda _: None)
-    work, hybrid = Work((), TrainSettings(), 1, DiskNeeds(1, 1), 100), replace(QWEN3_8B, kernels=("mamba-ssm",))
+    monkeypatch.setattr("halo_forge.models.packages.find_spec", lambda _: None)
+    work, hybrid = Work((), TrainSettings(), 1, DiskNeeds(1, 1), 100), replace(QWEN3_8B, kernels=("mamba_ssm",))
     (warning,) = estimate(work, hybrid, Machine((Card(80 << 30),), 64 << 30)).warnings
     assert warning.endswith(" mamba-ssm")

@@ -27,7 +27,6 @@ from halo_forge.training import plan as plans
 from halo_forge.training.estimates import estimate
 from halo_forge.training.examples import Example, write_examples
 from halo_forge.training.job import Speeds
-from halo_forge.training.memory import ModelShape
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
 from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight, preview
@@ -84,7 +83,7 @@ def test_a_resumed_run_tries_its_options_before_the_remaining_cycles(
     trainer: Any = SimpleNamespace(listener=ignore, load_tokenizer=lambda: CHAT)
     monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(left, 1))
     monkeypatch.setattr("halo_forge.training.raft.preview._checked_student", lambda *_: EnginePlan("auto"))
-    monkeypatch.setattr(ModelShape, "of", lambda *_, **__: QWEN3_8B)
+    monkeypatch.setattr("halo_forge.training.raft.preview.describe_base", lambda *_, **__: QWEN3_8B)
     monkeypatch.setattr("halo_forge.training.raft.preview._with_estimates", lambda *_: None)
     monkeypatch.setattr("halo_forge.training.raft.preview.try_training", lambda *given: tried.append(given[3]))
     preflight(setup, trainer)

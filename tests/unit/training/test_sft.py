@@ -368,7 +368,7 @@ def test_a_model_that_lost_its_record_is_kept_aside_with_its_export(
     for file in (paths.gguf, paths.root / done_marker.NAME):
         file.write_text("old")
     monkeypatch.setattr(sft, "_read_examples", lambda *_: (None, data))
-    monkeypatch.setattr("halo_forge.training.memory.ModelShape.of", lambda *_, **__: QWEN3_8B)
+    monkeypatch.setattr(sft, "describe_base", lambda *_, **__: QWEN3_8B)
     monkeypatch.setattr(sft, "this_machine", lambda: Machine((), 1))
     for name in ("estimate", "model_bytes", "try_training", "gguf_file"):
         monkeypatch.setattr(sft, name, lambda *_: 9)

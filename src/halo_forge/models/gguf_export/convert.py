@@ -47,17 +47,17 @@ def write_gguf(
     `tokenizer_from` is the GGUF file that the model was trained from, if any. Raises `ModelError` if the model cannot
     be converted, a program is missing, or the disk is too small.
     """
-    from halo_forge.models.transformers.load import quantization_of, read_config, stored_dtype_name
+    from halo_forge.models.transformers.describe import describe, read_config
 
-    config = read_config(weights)
-    is_merged = not weights.adapters and quantization_of(config) is None and any(weights.base.glob("*.safetensors"))
+    config, model = read_config(weights), describe(weights)
+    is_merged = not weights.adapters and model.format is None and any(weights.base.glob("*.safetensors"))
     quantizes = needs_quantizer(quantization, imatrix)
     # The disk has to hold the converted file, the merged weights, and a quantised file of about half the size.
     copies = 1 + (0 if is_merged else 1) + (0.5 if quantizes else 0)
-    dtype = stored_dtype_name(config)
+    dtype = model.dtype
     file_type = _LOSSLESS.get(dtype, "f32") if quantizes else quantization.lower()
     with files.store_errors(target), files.scratch_folder(target.parent, ".export-") as temp_dir:
-        _check_disk_space(target.parent, weight_bytes(weights.base) * copies)
+        _check_disk_space(target.parent, max(weight_bytes(weights.base), model.unpacked_bytes) * copies)
         directory, file = weights.base, temp_dir / "converted.gguf"
         if not is_merged:
             stage("merging the weights")
@@ -67,7 +67,7 @@ def write_gguf(
             export_gguf(directory, file, file_type, tokenizer_from)
         except NeedsConverter as error:
             options = [*_style_options(directory, temp_dir), *_mtp_options(directory, config)]
-            source = _with_published_layer_types(directory, temp_dir / "links")
+            source = _for_converter(directory, temp_dir / "links")
             tools.convert(source, file, file_type, f"{weights.path}: {error}", options)
             _check_output_layer(directory, file, weights.path)
             _check_loads(file, weights.path)
@@ -81,7 +81,7 @@ def write_gguf(
 
 def check_writer(weights: Checkpoint, tools: LlamaCppTools) -> None:
     """Raise `ModelError` if the model's architecture needs llama.cpp's converter, and it cannot be found."""
-    from halo_forge.models.transformers.load import read_config
+    from halo_forge.models.transformers.describe import read_config
 
     if (reason := why_unsupported(read_config(weights))) is not None:
         tools.converter(f"{weights.path}: {reason}")
@@ -112,23 +112,30 @@ def _mtp_options(directory: Path, config: Any) -> list[str]:
     return [] if has_mtp else [NO_PREDICTION_LAYERS]
 
 
-def _with_published_layer_types(directory: Path, folder: Path) -> Path:
-    """The directory to convert. A Granite model may need another configuration, and is then linked into `folder`.
+def _for_converter(directory: Path, folder: Path) -> Path:
+    """The directory to convert. If the converter needs other settings, the model is linked into `folder` with those."""
+    files = (directory / name for name in (MODEL_FILE, "tokenizer_config.json"))
+    settings = {file.name: json.loads(file.read_bytes()) for file in files if file.is_file()}
 
-    transformers renames the layer types when it saves one, and the converter takes every unknown type for Mamba.
-    """
-    config = json.loads((directory / MODEL_FILE).read_bytes())
+    # For some architectures, the converter runs the model's own code that this key names.
+    changed = {name for name, keys in settings.items() if keys.pop("auto_map", None) is not None}
+
+    # transformers renames Granite's layer types when it saves one, and the converter takes unknown types for Mamba.
+    config = settings[MODEL_FILE]
     layer_types = config.get("layer_types") or ()
-    if config.get("model_type") != "granitemoehybrid" or _GRANITE_LAYERS.keys().isdisjoint(layer_types):
+    if config.get("model_type") == "granitemoehybrid" and not _GRANITE_LAYERS.keys().isdisjoint(layer_types):
+        config["layer_types"] = [_GRANITE_LAYERS.get(name, name) for name in layer_types]
+        changed.add(MODEL_FILE)
+    if not changed:
         return directory
 
     linked = folder / short_name(directory)  # the converter names the model after its directory
     linked.mkdir(parents=True)
     for file in directory.iterdir():
-        if file.name != MODEL_FILE:
+        if file.name in changed:
+            (linked / file.name).write_text(json.dumps(settings[file.name]))
+        else:
             (linked / file.name).symlink_to(file.absolute())
-    config["layer_types"] = [_GRANITE_LAYERS.get(name, name) for name in layer_types]
-    (linked / MODEL_FILE).write_text(json.dumps(config))
     return linked
 
 

@@ -51,7 +51,8 @@ def export_gguf(directory: Path, target: Path, file_type: str = "f16", tokenizer
         file_type: one of `FILE_TYPES`.
         tokenizer_from: the GGUF file that the model was trained from, if any: its tokenizer is copied unchanged.
     """
-    from halo_forge.models.transformers.load import read_config, read_eos_ids, read_tokenizer
+    from halo_forge.models.transformers.describe import read_config
+    from halo_forge.models.transformers.load import read_eos_ids, read_tokenizer
 
     weights = Checkpoint(directory)
     config, tokenizer = read_config(weights), read_tokenizer(weights)

@@ -61,8 +61,9 @@ from halo_forge.models.base import (
     common_prefix_len,
     split_requests,
 )
+from halo_forge.models.description import ModelDescription
 from halo_forge.models.gguf import file_size, read_header, sha256_of
-from halo_forge.models.layout import Card, ModelSize
+from halo_forge.models.layout import Card
 from halo_forge.models.llamacpp import kv_cache, library
 from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, ServerPlan, usable_gpu_bytes, used_gpus
 from halo_forge.models.llamacpp.long_context import room_for_context, with_long_context
@@ -181,11 +182,11 @@ class LlamaCppEngine:
         sizes = [(gpu.free_bytes, usable_gpu_bytes([gpu])) for gpu in gpus]
         return tuple(Card(max(0, usable - max(free - usable, free // 10))) for free, usable in sizes)
 
-    def replica_size(self) -> ModelSize:
+    def replica_size(self) -> ModelDescription:
         """What a replica needs on its cards to have the layers and the context that this engine has on all cards."""
         plan, layers = self._plan, self._header.layers
         needed = file_size(plan.path) + room_for_context(plan, self._header, self._context)
-        return ModelSize(needed * min(layers, plan.options.gpu_layers or layers) // layers, is_quantized=True)
+        return ModelDescription(needed * min(layers, plan.options.gpu_layers or layers) // layers, format="gguf")
 
     @property
     def _slots(self) -> int:

@@ -25,7 +25,8 @@ from halo_forge.models.generation_loop import DecoderEngine
 from halo_forge.models.openvino.export import export_graph, export_obstacle
 from halo_forge.models.openvino.graph import Graph, PagedSlots, PrefilledBlocks
 from halo_forge.models.prompting import max_sequence_length
-from halo_forge.models.transformers.load import context_of, read_config, read_prompt_tokenizer, usable_memory
+from halo_forge.models.transformers.describe import context_of, read_config
+from halo_forge.models.transformers.load import read_prompt_tokenizer, usable_memory
 
 _MAX_SLOTS, _MAX_SLOTS_WITHOUT_AVX512 = 128, 64
 _TYPICAL_LENGTH = 1024  # tokens of a prompt with its answer. Longer ones leave some slots empty

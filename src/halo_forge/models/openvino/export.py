@@ -36,7 +36,8 @@ from halo_forge.errors import EngineUnfit, first_line
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint
 from halo_forge.models.openvino.graph import GRAPH, LAYERS, Graph, Layer
 from halo_forge.models.prompting import not_finite_error
-from halo_forge.models.transformers.load import can_load_as_floats, float32_bytes, load, quantization_of, usable_memory
+from halo_forge.models.transformers.describe import describe
+from halo_forge.models.transformers.load import load, usable_memory
 from halo_forge.models.transformers.slots import unsupported_reason
 
 _log = logging.getLogger(__name__)
@@ -57,14 +58,14 @@ def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
     """Why a model cannot be exported, judging by its configuration, or ``None`` if it can."""
     if (reason := unsupported_reason(config)) is not None:
         return reason
-    if not can_load_as_floats(config):
-        return f"its weights are quantised ({quantization_of(config)})"
+    if not (model := describe(weights)).can_unpack:
+        return f"its weights are quantised ({model.format})"
     rope = getattr(config.get_text_config(), "rope_parameters", None) or {}
     ropes_by_layer_type = [part for part in rope.values() if isinstance(part, dict)]  # {"sliding_attention": {…}, …}
     rope_types = {str(part.get("rope_type", "default")) for part in (rope, *ropes_by_layer_type)}
     if dynamic_types := rope_types - _STATIC_ROPE_TYPES:
         return f"its positions change with the length of the text (rope {', '.join(sorted(dynamic_types))})"
-    if (size := float32_bytes(weights, config)) > _MAX_MEMORY_FRACTION * usable_memory("cpu"):
+    if (size := model.unpacked.bytes_in("float32")) > _MAX_MEMORY_FRACTION * usable_memory("cpu"):
         return f"its weights take {size / 1e9:.0f} GB in float32"
     return None
 

@@ -26,6 +26,7 @@ from halo_forge.models.layout import EngineChoice, Layout, Machine, plan_layout
 from halo_forge.models.llamacpp import LlamaCppEngine
 from halo_forge.models.local import EngineWrapper, LocalEngine
 from halo_forge.models.messages import Reply, Request
+from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.remote.load_balancing import Dispatcher
 from halo_forge.models.replicas import child
 from halo_forge.models.request_pool import POLL_S
@@ -43,7 +44,8 @@ _log = logging.getLogger(__name__)
 
 def with_replicas(engine: LocalEngine, request: EngineRequest) -> LocalEngine:
     """The replicas that ``request.gpus`` asks for, or `engine` itself if that is enough. It must not be loaded."""
-    choice = EngineChoice(request.source.engine, request.gpus, request.options)
+    tokens = max_sequence_length(request.longest_prompt // 2, request.settings, request.longest_answer)
+    choice = EngineChoice(request.source.engine, request.gpus, request.options, tokens)
     if isinstance(engine, LlamaCppEngine):
         cards = engine.replica_cards()
         chosen_count(request.gpus, lambda: len(cards), finder="with CUDA or ROCm, llama.cpp")
@@ -53,9 +55,9 @@ def with_replicas(engine: LocalEngine, request: EngineRequest) -> LocalEngine:
         by_itself = len(cards)
     else:
         chosen_count(request.gpus, card_count)
-        if (size := cast("TransformersEngine | VllmEngine", engine).size_on_gpu) is None:
+        if (torch_engine := cast("TransformersEngine | VllmEngine", engine)).device == "cpu":
             return engine
-        layout = plan_layout(size, this_machine(), choice)
+        layout = plan_layout(torch_engine.description, this_machine(), choice)
         by_itself = cards_per_replica(request.options) or 1
 
     return engine if layout.groups == (range(by_itself),) else Replicas(engine, request, layout)

@@ -7,10 +7,11 @@ adapter's name.
 from __future__ import annotations
 
 import ctypes
+import json
 import re
 import tempfile
 import warnings
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ from safetensors import safe_open
 
 from halo_forge._util.cache import free_bytes
 from halo_forge.errors import ModelError
+from halo_forge.models.directories import ADAPTER_FILE
 
 _PEFT_PREFIX = "base_model.model."
 _LORA_PART = re.compile(r"(\.base_layer)*\.lora_.*")  # ".lora_A.weight" after a layer's name
@@ -31,6 +33,8 @@ _KEY_MAPPINGS = (
 )
 # With added tokens, PEFT saves embeddings under the names of its wrappers too, and loads only their plain names.
 _SECOND_COPY = re.compile(r"\.(modules_to_save|original_module|token_adapter)\.")
+# The values of `init_lora_weights` that leave the base as it is. PiSSA and others change it whenever they are loaded.
+_PLAIN_INITIALISATIONS = (True, False, "gaussian", "eva", "orthogonal")
 _COPIES_ON_DISK = 2.1  # of a model while it is saved: the merged tensors, the saved files, and a margin
 _NUMBER = re.compile(r"\d+")
 _NON_TEXT_LAYER = re.compile(r"\b(visual|vision|audio|embed_vision|embed_audio|multi_modal_projector)")
@@ -71,6 +75,13 @@ def adapter_shapes(adapter: Path) -> dict[str, tuple[int, ...]]:
     """The shape of each of an adapter's tensors."""
     files = (adapter / f"adapter_model.{extension}" for extension in ("safetensors", "bin"))
     return tensor_shapes([file for file in files if file.is_file()][:1])
+
+
+def can_stay_unmerged(adapters: Sequence[Path]) -> bool:
+    """Whether PEFT can apply these adapters to weights that bitsandbytes has packed."""
+    config = json.loads((adapters[0] / ADAPTER_FILE).read_bytes())
+    is_plain = config.get("peft_type") == "LORA" and config.get("init_lora_weights", True) in _PLAIN_INITIALISATIONS
+    return is_plain and len(adapters) == 1
 
 
 def with_adapter(model: Any, adapter: Path) -> Any:

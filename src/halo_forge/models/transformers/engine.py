@@ -26,19 +26,20 @@ import transformers
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings, common_prefix_len
-from halo_forge.models.directories import resolve, weight_bytes
+from halo_forge.models.description import UNMERGED
+from halo_forge.models.directories import resolve
 from halo_forge.models.generation_loop import DecoderEngine
 from halo_forge.models.layout import gpu_dtype
 from halo_forge.models.prompting import max_sequence_length
-from halo_forge.models.sizing import model_size, this_machine
+from halo_forge.models.sizing import this_machine
+from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.generate import BatchGenerator
 from halo_forge.models.transformers.load import (
+    as_sampled,
     choose_device,
-    context_of,
     cpu_dtype,
     load,
     placement_on,
-    read_config,
     read_prompt_tokenizer,
     usable_memory,
 )
@@ -61,6 +62,7 @@ class TransformersEngine(DecoderEngine):
         name: str | None = None,
         source: str | None = None,
         dtype: str | None = None,
+        adapter: str | None = None,
         slots: int | None = None,
         longest_answer: int | None = None,
     ) -> None:
@@ -69,6 +71,7 @@ class TransformersEngine(DecoderEngine):
         Args:
             source: where the model came from, for the result file; by default the path.
             dtype: name of a torch data type; by default chosen by device and weights.
+            adapter: ``merged`` unpacks a base in 4 bits and merges its adapter, as for any other base.
             slots: number of concurrent samples; by default as many as are fast and fit into memory.
 
         The other arguments are fields of `halo_forge.models.registry.EngineRequest`.
@@ -79,27 +82,30 @@ class TransformersEngine(DecoderEngine):
         if getattr(config, "is_encoder_decoder", False):
             raise ModelError(f"engine transformers cannot run {path}: {why_not_in_slots}; give a causal language model")
         device = choose_device()
-        self.size_on_gpu = None if device == "cpu" else model_size(weights, weight_bytes(weights.base))
-        if self.size_on_gpu is None:
-            dtype_name = dtype or cpu_dtype(config, weights)
-        else:
-            dtype_name = dtype or gpu_dtype(self.size_on_gpu, this_machine().cards[0], "transformers")
+        sampled = as_sampled(weights, describe(weights), device, merges=adapter == "merged")
+        is_packed = sampled.format is not None
+        self.description = sampled
+        if dtype is None:
+            dtype = (
+                cpu_dtype(sampled) if device == "cpu" else gpu_dtype(sampled, this_machine().cards[0], "transformers")
+            )
 
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         version = f"{transformers.__version__}, torch {torch.__version__}"
-        info = weights.info(name, source, "transformers", version, f"{device} {dtype_name}")
+        runs_as = [f"{device} {dtype}", *([UNMERGED] if is_packed and weights.adapters else [])]
+        info = weights.info(name, source, "transformers", version, *runs_as)
         self.on_processors = device == "cpu"
         self.device = device
         self.placement = placement_on(device)
         max_length = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
 
         def load_decoder() -> _TorchDecoder | BatchGenerator:
-            model = load(weights, device, dtype_name, keep_quantized=True)
+            model = load(weights, device, dtype, keep_quantized=is_packed)
             if why_not_in_slots is not None:
                 return BatchGenerator(model, slots, why_not_in_slots)
             return _TorchDecoder(model, max_length, slots)
 
-        super().__init__(info, tokenizer, context_of(config), load_decoder)
+        super().__init__(info, tokenizer, sampled.context, load_decoder)
 
 
 @dataclass(slots=True)

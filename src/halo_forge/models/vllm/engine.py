@@ -30,28 +30,28 @@ from typing import Any
 
 import torch
 
-from halo_forge.errors import Cancelled, EngineError, EngineUnfit, stop_if_cancelled
+from halo_forge._util.text import format_bytes
+from halo_forge.errors import Cancelled, EngineError, EngineUnfit, pip_install, stop_if_cancelled
 from halo_forge.models.base import Capabilities, Placement, SamplingSettings, split_requests
-from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve, weight_bytes
+from halo_forge.models.description import BITSANDBYTES, ModelDescription
+from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.models.generation_loop import SequenceQueue
 from halo_forge.models.gpu_advice import shared_memory_advice
-from halo_forge.models.layout import AMPLE_CACHE, ModelSize, gpu_dtype
+from halo_forge.models.layout import gpu_dtype, unified_share
 from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.packages import not_installed
 from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.request_pool import POLL_S, RequestPool
-from halo_forge.models.sizing import model_size, this_machine
+from halo_forge.models.sizing import this_machine
 from halo_forge.models.token_sequence import TokenSequence
 from halo_forge.models.transformers.adapters import adapted_layers, adapter_shapes, missing_layers
+from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.load import (
     choose_device,
-    context_of,
     cpu_dtype,
     layer_names,
     placement_on,
-    quantization_of,
-    read_config,
     read_prompt_tokenizer,
-    stored_dtype_name,
     takes_images,
     usable_memory,
 )
@@ -61,8 +61,6 @@ from halo_forge.types import FinishReason, JSONObject
 
 _MAX_NUM_SEQS = {"cpu": 64, "cuda": 256}
 _KV_FRACTION = 0.25  # of the machine's memory, for the KV cache; on a GPU vLLM chooses the size itself
-_UNIFIED_MEMORY_FRACTION = 0.6  # of the memory that a GPU shares with the CPU, where compilers and tests need room too
-_MAX_MEMORY_FRACTION = 0.9  # vLLM's own default
 _BATCH_TOKENS = 2048  # prompt tokens in one step on a CPU, unless a single prompt is longer
 _LORA_RANKS = (1, 8, 16, 32, 64, 128, 256, 320, 512)  # values of max_lora_rank that vLLM accepts
 _AUTO_LENGTH = -1  # as max_model_len: the model's limit, or less if memory is short
@@ -94,15 +92,16 @@ class VllmEngine:
         weights = resolve(path)
         config = read_config(weights)
         device = choose_device()
-        self.size_on_gpu = None if device == "cpu" else model_size(weights, weight_bytes(weights.base))
-        dtype = str(user_options.pop("dtype", None) or _default_dtype(config, weights, self.size_on_gpu))
-        max_length = min(context_of(config), max_sequence_length(longest_prompt, settings, longest_answer))
+        self.description = model = describe(weights)
+        _check_plugin(model, user_options)
+        dtype = str(user_options.pop("dtype", None) or _default_dtype(model, device))
+        max_length = min(model.context, max_sequence_length(longest_prompt, settings, longest_answer))
         self._arguments = {
             "model": str(weights.base),
             "tokenizer": str(weights.tokenizer),
             "dtype": dtype,
             **_device_arguments(device, max_length, user_options),
-            **_unified_memory_arguments(self.size_on_gpu),
+            **({} if device == "cpu" else _unified_memory_arguments(model, max_length)),
             **_adapter_arguments(weights, config),
             # vLLM would need the processor's files, and would hold memory for images that never come.
             **({"language_model_only": True} if takes_images(config) else {}),
@@ -120,7 +119,7 @@ class VllmEngine:
         self._process: VllmProcess | None = None
         self._weights_gb: float | None = None
         length = int(self._arguments["max_model_len"])
-        self.context = context_of(config) if length == _AUTO_LENGTH else length  # updated once vLLM has started
+        self.context = model.context if length == _AUTO_LENGTH else length  # updated once vLLM has started
         self.request_ids = itertools.count()  # unique for the life of the engine
 
     @property
@@ -194,10 +193,14 @@ class VllmEngine:
                 shown_reason += f"; {shortage}"
             return f"{self._path} cannot be loaded by vLLM {_vllm_version()}: {shown_reason}"
         cards = torch.cuda.device_count()
-        splitting = f"tensor_parallel_size={cards}, " if cards > self._arguments.get("tensor_parallel_size", 1) else ""
+        option = "pipeline_parallel_size" if self.description.is_bitsandbytes else "tensor_parallel_size"
+        splitting = f"{option}={cards}, " if cards > self._arguments.get(option, 1) else ""
+        memory = usable_memory("cpu") if self.device == "cpu" else this_machine().cards[0].memory
+        seen = f"{'the machine' if self.device == 'cpu' else 'a GPU'} has {format_bytes(memory)}"
         return (
-            f"not enough memory for {self._path} in vLLM ({shown_reason}); give a smaller model, or --engine-option "
-            f"{splitting}max_model_len=N, gpu_memory_utilization=SHARE or kv_cache_memory_bytes=N that fits"
+            f"not enough memory for {self._path} in vLLM ({shown_reason}); {seen}; give a smaller model, or "
+            f"--engine-option {splitting}max_model_len=N, gpu_memory_utilization=SHARE or kv_cache_memory_bytes=N "
+            "that fits"
         )
 
 
@@ -265,11 +268,18 @@ class _VllmRequestPool(RequestPool):
         return sequence.reply(FinishReason.LENGTH)
 
 
-def _default_dtype(config: Any, weights: Checkpoint, size_on_gpu: ModelSize | None) -> str:
+def _check_plugin(model: ModelDescription, user_options: Mapping[str, Any]) -> None:
+    """Since version 0.28, vLLM loads bitsandbytes only through a plug-in."""
+    is_needed = model.is_bitsandbytes or user_options.get("quantization") == BITSANDBYTES
+    if is_needed and not_installed(["vllm_bnb_plugin"]):
+        raise EngineUnfit(f"vLLM needs a plug-in for {BITSANDBYTES} weights; run: {pip_install('vllm-bnb-plugin')}")
+
+
+def _default_dtype(model: ModelDescription, device: str) -> str:
     """The data type to compute in."""
-    if size_on_gpu is not None:
-        return gpu_dtype(size_on_gpu, this_machine().cards[0], "vllm")
-    return stored_dtype_name(config) if quantization_of(config) else cpu_dtype(config, weights)
+    if device != "cpu":
+        return gpu_dtype(model, this_machine().cards[0], "vllm")
+    return model.dtype if model.format else cpu_dtype(model)
 
 
 def _device_arguments(device: str, max_length: int, user_options: Mapping[str, Any]) -> JSONObject:
@@ -293,12 +303,11 @@ def _device_arguments(device: str, max_length: int, user_options: Mapping[str, A
     }
 
 
-def _unified_memory_arguments(size: ModelSize | None) -> JSONObject:
-    """vLLM's share of the memory that a GPU shares with the CPU. It is larger only if the model needs that."""
-    if size is None or not getattr(card := torch.cuda.get_device_properties(0), "is_integrated", False):
+def _unified_memory_arguments(model: ModelDescription, tokens: int) -> JSONObject:
+    """By default, vLLM would take all the memory that a GPU shares with the CPU."""
+    if not getattr(card := torch.cuda.get_device_properties(0), "is_integrated", False):
         return {}
-    needed = round((1 + AMPLE_CACHE) * size.converted("float16") / card.total_memory, 2)
-    return {"gpu_memory_utilization": min(max(_UNIFIED_MEMORY_FRACTION, needed), _MAX_MEMORY_FRACTION)}
+    return {"gpu_memory_utilization": unified_share(model, this_machine().cards[0], card.total_memory, tokens)}
 
 
 def _adapter_arguments(weights: Checkpoint, model_config: Any) -> JSONObject:

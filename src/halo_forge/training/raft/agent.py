@@ -105,7 +105,7 @@ def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:
     if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}], "a prompt with tools"):
         raise ModelError(f"the model's chat template ignores tools; {_advice_without_tools(plan)}")
     from halo_forge.models.gguf_export.write import why_unsupported
-    from halo_forge.models.transformers.load import read_config
+    from halo_forge.models.transformers.describe import read_config
 
     if (reason := why_unsupported(read_config(resolve(plan.base)))) is not None:
         what = f"llama.cpp runs a model that calls tools, and {plan.base} cannot be written as GGUF here"

@@ -12,6 +12,7 @@ from typing import Any
 
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models import gguf
+from halo_forge.models.description import ModelDescription
 from halo_forge.models.keeping import Lengths
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
@@ -40,7 +41,7 @@ from halo_forge.training.further_tests import further_tests, why_not_greedy
 from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.job import TrainFigures
 from halo_forge.training.machine_plan import plan_machine
-from halo_forge.training.memory import ModelShape
+from halo_forge.training.memory import describe_base
 from halo_forge.training.merged import has_merged_weights
 from halo_forge.training.phases import Trainer
 from halo_forge.training.phases import is_complete as is_phase_complete
@@ -93,7 +94,7 @@ class Setup:
             return self
 
         # The examples are not drawn yet. They may have thinking, and an agent's may fill the context.
-        plan, shape = self.plan, ModelShape.of(self.plan.base)
+        plan, shape = self.plan, describe_base(self.plan.base)
         length = shape.context if plan.settings.is_agent else long_example(plan, self.parts.train, thinks=True)
         length = min(length, shape.context, plan.training.max_length or length)
         ranks = plan_machine(shape, this_machine(), self.spec.choices(), length=length).ranks
@@ -320,7 +321,7 @@ def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRu
             tokenizer = load_tokenizer(base, student_sampling(plan))
             planned = preview(setup, student, teacher_engine, thinks=tokenizer.thinking_marks is not None)
             if (disk := setup.checked_disk()).trainings:
-                shape = ModelShape.of(base, in_4_bits=plan.training.load_in_4bit)
+                shape = describe_base(base, in_4_bits=plan.training.load_in_4bit)
                 planned = _with_estimates(setup, planned, tokenizer, shape, disk)
     first, *later = planned.runs
     return replace(planned, runs=(with_downloads(first, [*downloads, *for_judging]), *later))
@@ -337,7 +338,7 @@ def preflight(setup: Setup, trainer: Trainer) -> DryRun:
         engine, tokenizer = _checked_student(setup, trainer.load_tokenizer), trainer.load_tokenizer()
         planned = preview(setup, engine, thinks=tokenizer.thinking_marks is not None)
         setup.check_steps()
-        shape = ModelShape.of(plan.base, in_4_bits=plan.training.load_in_4bit)
+        shape = describe_base(plan.base, in_4_bits=plan.training.load_in_4bit)
 
     trial = try_training(trainer, plan.base, plan.training, setup.exporter, setup.paths.root, disk)
     return _with_estimates(setup, planned, tokenizer, shape, disk, trial)
@@ -347,7 +348,7 @@ def _with_estimates(
     setup: Setup,
     planned: DryRun,
     tokenizer: PromptTokenizer,
-    shape: ModelShape,
+    shape: ModelDescription,
     disk: DiskNeeds,
     trial: TrainFigures | None = None,
 ) -> DryRun:

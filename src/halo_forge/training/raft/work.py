@@ -13,6 +13,7 @@ from statistics import fmean
 from halo_forge._util.counting import counted
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.layout import EngineChoice
+from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.registry import AUTO, TORCH_ENGINES, missing_packages_for
 from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
 from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, estimated_tokens
@@ -43,7 +44,8 @@ def gpu_engine(settings: RunSettings) -> EngineChoice | None:
     name = settings.engine
     if name == AUTO:
         name = "transformers" if missing_packages_for("vllm") else "vllm"
-    return EngineChoice(name, settings.gpus, settings.engine_option) if name in TORCH_ENGINES else None
+    tokens = max_sequence_length(0, settings.sampling_settings(), None)
+    return EngineChoice(name, settings.gpus, settings.engine_option, tokens) if name in TORCH_ENGINES else None
 
 
 def expected_work(

@@ -10,7 +10,7 @@ from typing import Any
 import peft
 import torch
 
-from halo_forge.training.memory import USABLE_MEMORY_SHARE, loss_bytes
+from halo_forge.training.memory import EAGER_SCORE_BYTES, USABLE_MEMORY_SHARE, loss_bytes
 from halo_forge.training.resources import OPTIMISER_COPIES
 
 _MEASURED_TOKENS = 64  # linear attention works on chunks of this length
@@ -22,10 +22,10 @@ def needs_checkpointing(model: Any, sequences: float, length: int, free_bytes: i
     needed = OPTIMISER_COPIES * sum(weights.nbytes for weights in model.parameters() if weights.requires_grad)
     needed += loss_bytes(sequences * length, config.vocab_size, model.device.type)
     has_dropout = getattr(config, "attention_dropout", 0) or getattr(config, "attn_pdrop", 0)
-    # Attention saves two float32 matrices per head unless it is fused. The CPU's fused kernel has no dropout.
+    # The CPU's fused kernel has no dropout.
     if config._attn_implementation == "eager" or (has_dropout and model.device.type == "cpu"):
         heads = getattr(config, "num_attention_heads", 0)  # Mamba has none
-        needed += 8 * sequences * config.num_hidden_layers * heads * length**2
+        needed += EAGER_SCORE_BYTES * sequences * config.num_hidden_layers * heads * length**2
     # PEFT adds an adapter to a copy of the experts. If those copies do not fit, even the measurement would not.
     copies = sum(
         layer.get_param().nbytes for layer in model.modules() if isinstance(layer, peft.tuners.lora.ParamWrapper)

@@ -29,17 +29,14 @@ from halo_forge.models.directories import resolve
 from halo_forge.models.gpu_advice import torch_on_cpu_warning
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers import adapters
+from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.load import (
     cast,
     choose_device,
-    context_of,
     has_fast_bfloat16,
     load,
-    read_config,
     read_eos_ids,
     read_tokenizer,
-    stored_dtype,
-    stored_dtype_name,
     usable_memory,
 )
 from halo_forge.models.transformers.save import save_model
@@ -62,7 +59,7 @@ from halo_forge.training.job import (
     memory_advice,
     why_none_fits,
 )
-from halo_forge.training.memory import MERGING_MEMORY, Device, ModelShape, TrainingMemory
+from halo_forge.training.memory import MERGING_MEMORY, Device, TrainingMemory
 from halo_forge.training.micro_batches import Attempt, left_out_warning, may_leave_out, peak_tokens
 from halo_forge.training.trainer import checks
 from halo_forge.training.trainer.activations import needs_checkpointing
@@ -96,10 +93,10 @@ class LoraTrainer:
         if examples and not self.examples:
             raise TrainingError(why_none_fits(job, min(self._left_out)))
         self.weights = resolve(job.base)
-        self.config = read_config(self.weights)
+        self.config, self._description = read_config(self.weights), describe(self.weights)
         self.tokenizer = read_tokenizer(self.weights)
         self._longest = longest = max((len(example.input_ids) for example in self.examples), default=0)
-        if longest > (context := context_of(self.config)):
+        if longest > (context := self._description.context):
             raise TrainingError(
                 f"an answer has {longest} tokens with its prompt, and the model was made for {context}; leave it out"
             )
@@ -148,7 +145,7 @@ class LoraTrainer:
 
     def _fits_own_card(self) -> bool:
         device = Device(self.device, self._dtype, self._free_memory())
-        memory = TrainingMemory(ModelShape.of(self.job.base), device, self.settings)
+        memory = TrainingMemory(self._description, device, self.settings)
         return not self.job.limits.sharded and memory.on(self._ranks.count, self._longest).shards == 1
 
     def _end_replacements(self, base: Any) -> dict[int, int]:
@@ -286,16 +283,17 @@ class LoraTrainer:
         self.model.save_pretrained(self.job.place / ADAPTER)
         read_tokenizer(self.weights).save_pretrained(self.job.place / ADAPTER)  # training may change its pad token
         model = self._reload_model()
-        examples = checks.checked_examples(self.examples)
+        # A model that exceeds its GPU is on the CPU now, where passes through all its layers could take hours.
+        examples = checks.checked_examples(self.examples) if model.device.type == self.device else []
         weight_change, relative_change = checks.weight_change_norms(model)
         log_probs = checks.log_probs(model, examples)
         kl = checks.kl_to_base(model, examples, log_probs)
 
         self._report_progress(stage="merging")
-        dtype, save_dtype = model.dtype, stored_dtype(self.config)
+        dtype, save_dtype = model.dtype, getattr(torch, self._description.dtype)
         update_kept = checks.update_kept(model, save_dtype)
         if update_kept < _MIN_UPDATE_KEPT and not self.job.trial:
-            rounding = f"rounding to {stored_dtype_name(self.config)} keeps {update_kept:.0%} of this small update"
+            rounding = f"rounding to {self._description.dtype} keeps {update_kept:.0%} of this small update"
             self._report_progress(note=f"note: {rounding} in {FINAL_MODEL}/; {ADAPTER}/ has all of it")
 
         scratch = self.job.place if dtype == save_dtype else None  # a model is converted only if memory has the room
@@ -313,11 +311,11 @@ class LoraTrainer:
             sum_lr=sum(step.learning_rate for step in self.steps),
             weight_change=weight_change,
             relative_change=relative_change,
-            kl_to_base=kl,
-            same_greedy=same_greedy,
+            kl_to_base=kl if examples else None,
+            same_greedy=same_greedy if examples else None,
             prompts_checked=len(examples),
-            logit_gap=gap if dtype == torch.float32 else None,
-            rounding_gap=rounding_gap,
+            logit_gap=gap if examples and dtype == torch.float32 else None,
+            rounding_gap=rounding_gap if examples else None,
             tokens=self._callback.tokens,
             seconds=self._callback.seconds,
             device=self.device,
@@ -341,7 +339,7 @@ class LoraTrainer:
         if self.device != "cpu":
             torch.cuda.empty_cache()
         free = self._free_memory()
-        dtype = "float32" if size * torch.float32.itemsize <= free else stored_dtype_name(self.config)
+        dtype = "float32" if size * torch.float32.itemsize <= free else self._description.dtype
         has_grown = dtype == "float32" or self.settings.load_in_4bit or self._is_sharded
         is_too_large = has_grown and size * getattr(torch, dtype).itemsize > free
         device = "cpu" if is_too_large else self.device  # where its files are only mapped
@@ -351,7 +349,7 @@ class LoraTrainer:
         """Raise `ModelError` if the merged weights cannot be loaded as they were saved."""
         gc.collect()
         device = "cpu" if self.settings.load_in_4bit or self._is_sharded else self.device
-        load(resolve(self.job.place / FINAL_MODEL), device, stored_dtype_name(self.config))
+        load(resolve(self.job.place / FINAL_MODEL), device, self._description.dtype)
 
 
 def _balancing_option(*, routers_learn: bool) -> dict[str, float]:
