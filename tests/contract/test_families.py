@@ -58,7 +58,7 @@ NEVER = threading.Event()
 
 def table() -> dict[str, dict[str, str]]:
     """The cells of each family, by the heading of their column."""
-    lines = [line for line in PAGE.read_text().splitlines() if line.startswith("| ")]
+    lines = [line for line in PAGE.read_text().partition("\n## ")[0].splitlines() if line.startswith("| ")]
     headings, *rows = ([cell.strip() for cell in line.strip("|").split("|")] for line in lines)
     return {row[0]: dict(zip(headings, row, strict=True)) for row in rows}
 

@@ -136,6 +136,26 @@ def test_weights_in_4_bits_can_be_sharded(machine: Machine) -> None:
     assert machine.adapter_gap("packed", "packed-sharded") < 1e-4
 
 
+@pytest.mark.nightly
+def test_a_qlora_is_trained_and_measured_on_a_card_that_holds_only_4_bits(machine: Machine) -> None:
+    from support.small_models import bytes_tokenizer, in_4_bits
+    from support.thinkers import thinker
+
+    folder = machine.halo.directory
+    bytes_tokenizer(in_4_bits(thinker(folder / "nf4/wide", mlp=16_384, layers=4)))
+    megabytes = (folder / "nf4/wide/model.safetensors").stat().st_size / 1e6
+    small = {"SIMULATED_FREE_MB": f"{0.9 * megabytes}", "HF_HUB_OFFLINE": "1"}
+
+    training = "sft train -m nf4/packed --data rows.jsonl --epochs 1 --max-length 20 --rank 1 --load-in-4bit"
+    machine(f"{training} -o qlora/checkpoint", "0", 0, **small)
+    figures = json.loads((folder / "qlora/checkpoint/sft.json").read_text())["training"]
+    assert (figures["kl_to_base"], figures["same_greedy"]) == (None, None)
+    assert figures["weight_change"] > 0
+
+    (folder / "qlora/checkpoint/adapter").rename(folder / "qlora/checkpoint-1")
+    machine("benchmark checkpoints qlora -p composed:1 --samples 1 --max-tokens 2", "0", 0, **small)
+
+
 def test_weights_that_do_not_load_get_advice(machine: Machine) -> None:
     assert "--load-in-4bit or --train-gpus 2" in machine(f"{SFT} -o full", status=2, SIMULATED_FREE_MB="0.1").complaint
 

@@ -96,18 +96,13 @@ def random_weights(config: Any, place: Path) -> Any:
 
 def in_fp8(plain: Path) -> Path:
     """The same model with FP8 weights, each with a scale."""
-    place = plain.with_name("fp8")
-    place.mkdir()
     tensors = load_file(plain / "model.safetensors")
     for name in [name for name in tensors if "proj" in name]:
         scale = tensors[name].abs().max() / 448  # the largest number in FP8
         tensors[name] = (tensors[name] / scale).to(torch.float8_e4m3fn)
         tensors[f"{name}_scale_inv"] = scale.reshape(1, 1)
-    save_file(tensors, place / "model.safetensors", metadata={"format": "pt"})
     quantized = {"quant_method": "fp8", "weight_block_size": [128, 128], "activation_scheme": "dynamic"}
-    settings = json.loads((plain / "config.json").read_text()) | {"quantization_config": quantized}
-    (place / "config.json").write_text(json.dumps(settings))
-    return place
+    return _repacked(plain, "fp8", tensors, quantization_config=quantized)
 
 
 def in_4_bits(plain: Path) -> Path:
@@ -117,6 +112,39 @@ def in_4_bits(plain: Path) -> Path:
     transformers.AutoModelForCausalLM.from_pretrained(
         plain, quantization_config=packing, dtype=torch.float32
     ).save_pretrained(place)
+    return place
+
+
+def in_mxfp4(plain: Path) -> Path:
+    """A gpt-oss as it is published: with packed experts, here random ones, and no data type in its configuration."""
+    tensors = load_file(plain / "model.safetensors")
+    for name in [name for name in tensors if name.endswith("_proj")]:
+        experts, inputs, outputs = tensors.pop(name).shape
+        tensors[f"{name}_blocks"] = torch.randint(256, (experts, outputs, inputs // 32, 16), dtype=torch.uint8)
+        tensors[f"{name}_scales"] = torch.full((experts, outputs, inputs // 32), 121, dtype=torch.uint8)
+    return _repacked(plain, "mxfp4", tensors, dtype=None, quantization_config={"quant_method": "mxfp4"})
+
+
+def in_integers(plain: Path, method: str) -> Path:
+    """A model with the tensors of ``awq`` or ``gptq``: eight random numbers in each integer, and groups of 32."""
+    tensors = load_file(plain / "model.safetensors")
+    for layer in [name.removesuffix(".weight") for name in tensors if "proj" in name]:
+        outputs, inputs = tensors.pop(f"{layer}.weight").shape
+        shape = (inputs, outputs // 8) if method == "awq" else (inputs // 8, outputs)
+        tensors[f"{layer}.qweight"] = torch.randint(-(2**31), 2**31, shape, dtype=torch.int32)
+        tensors[f"{layer}.qzeros"] = torch.full((inputs // 32, outputs // 8), 0x77777777, dtype=torch.int32)
+        tensors[f"{layer}.scales"] = torch.full((inputs // 32, outputs), 0.01, dtype=torch.float16)
+        if method == "gptq":
+            tensors[f"{layer}.g_idx"] = torch.arange(inputs, dtype=torch.int32) // 32
+    settings = {"quant_method": method, "bits": 4, "group_size": 32}
+    return _repacked(plain, method, tensors, quantization_config=settings)
+
+
+def _repacked(plain: Path, name: str, tensors: dict[str, Any], **keys: Any) -> Path:
+    place = plain.with_name(name)
+    place.mkdir()
+    save_file(tensors, place / "model.safetensors", metadata={"format": "pt"})
+    (place / "config.json").write_text(json.dumps(json.loads((plain / "config.json").read_text()) | keys))
     return place
 
 

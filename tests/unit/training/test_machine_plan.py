@@ -184,8 +184,8 @@ def test_no_copies_are_made_whose_context_would_cut_answers(
 
 def test_a_shortage_states_the_memory() -> None:
     short = context_shortage(AWQ_32B, MACHINES["4090"], replace(ALL, tokens=32_000))
-    assert "room for about 11,600 tokens in 1 GPU with 25 GB" in str(short)
-    assert "66 GB will not fit into 2 GPUs with 51 GB" in planned("32B", MACHINES["two 4090s"]).obstacles[0]
+    assert "room for about 11,600 tokens in 1 GPU with 25.4 GB" in str(short)
+    assert "65.6 GB will not fit into 2 GPUs with 50.8 GB" in planned("32B", MACHINES["two 4090s"]).obstacles[0]
 
 
 @pytest.mark.parametrize(("gb", "share"), [(10, 0.6), (61.1, 1.0)])
@@ -204,7 +204,7 @@ def test_4_bits_are_advised_only_for_a_model_that_takes_them() -> None:
 def test_experts_are_named_as_the_reason_why_4_bits_do_not_help() -> None:
     mixture = replace(MODELS["32B"], linear=GB, experts=29 * GB)
     (obstacle,) = plan_machine(mixture, MACHINES["4090"], Choices(TrainSettings(load_in_4bit=True))).obstacles
-    assert "58 GB of experts are not quantised" in obstacle
+    assert "58.0 GB of experts are not quantised" in obstacle
 
 
 def test_each_rank_unpacks_a_quantised_base_in_main_memory() -> None:

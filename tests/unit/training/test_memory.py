@@ -63,7 +63,7 @@ def test_a_length_that_has_fitted_is_never_left_out() -> None:
         (24, 12_000, {}, ["have to be left out; with --load-in-4bit, about"]),
         (24, 12_000, {"load_in_4bit": True}, []),
         (24, 12_000, {"max_length": 3000}, []),
-        (12, 1000, {}, ["for sampling", "and has 13 GB; with --load-in-4bit"]),
+        (12, 1000, {}, ["for sampling", "and has 12.9 GB; with --load-in-4bit"]),
         (4, 1000, {}, ["for sampling", "train a smaller model"]),
     ],
 )
