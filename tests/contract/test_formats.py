@@ -122,11 +122,9 @@ def test_an_adapter(name: str, models: dict[str, Path]) -> None:
 
 
 def trainings() -> list[Any]:
-    """A training that works starts two processes, so only one of them is not nightly."""
+    """A training that works starts two processes, so it is nightly."""
     cases = [(name, in_4_bits, cells(name)[2 + in_4_bits]) for name in FORMATS for in_4_bits in (False, True)]
-    return [
-        pytest.param(*case, marks=() if case[2] in ("refused", "packed") else pytest.mark.nightly) for case in cases
-    ]
+    return [pytest.param(*case, marks=() if case[2] == "refused" else pytest.mark.nightly) for case in cases]
 
 
 def training_refusal(model: object, in_4_bits: bool) -> str | None:
@@ -161,6 +159,14 @@ def test_an_unmerged_adapter_computes_what_peft_does(models: dict[str, Path]) ->
     assert ours.get_memory_footprint() == theirs.get_memory_footprint()
 
 
+def test_a_base_in_4_bits_is_trained_as_it_is_stored(models: dict[str, Path]) -> None:
+    model = load(Checkpoint(models["NF4"]), "cpu", "float16", in_4_bits=True).model
+    layer = model.layers[0].mlp.up_proj
+    stored = load_file(models["NF4"] / "model.safetensors")["model.layers.0.mlp.up_proj.weight"]
+    assert torch.equal(layer.weight.data, stored)
+    assert layer.compute_dtype == model.embed_tokens.weight.dtype == torch.float16
+
+
 def test_a_run_with_a_merged_adapter_is_resumed_merged_and_never_mixed(models: dict[str, Path]) -> None:
     settings, merged = SAMPLING | {"model": f"{models['NF4']}-tuned"}, {"engine_option": {"adapter": "merged"}}
     running.run(**settings, **merged)  # it is stored as version 1.6 stored every adapter
@@ -177,9 +183,11 @@ def test_vllm_names_its_plug_in_for_bitsandbytes(models: dict[str, Path]) -> Non
 
 
 @pytest.fixture
-def downloads(models: dict[str, Path], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str]]:
-    """The files that a hub has sent, which has each model as ``org/FORMAT``."""
-    files = {f"org/{name}/{file.name}": file.read_bytes() for name in FORMATS for file in models[name].iterdir()}
+def downloads(
+    name: str, models: dict[str, Path], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[list[str]]:
+    """The files that a hub has sent, which has the model `name` as ``org/NAME``."""
+    files = {f"org/{name}/{file.name}": file.read_bytes() for file in models[name].iterdir()}
     with hub_with(files, trouble=(trouble := Trouble())) as address:
         monkeypatch.setattr("huggingface_hub.constants.ENDPOINT", address)
         template = address + "/{repo_id}/resolve/{revision}/{filename}"
@@ -189,6 +197,7 @@ def downloads(models: dict[str, Path], tmp_path: Path, monkeypatch: pytest.Monke
 
 
 @pytest.mark.usefixtures("downloads")
+@pytest.mark.parametrize("name", ["MXFP4"])
 def test_the_data_type_is_known_before_the_download(models: dict[str, Path], tmp_path: Path) -> None:
     assert hub.fetch_description("org/MXFP4", tmp_path) == tmp_path
     assert json.loads((tmp_path / "config.json").read_text())["dtype"] == "bfloat16"

@@ -115,7 +115,8 @@ def test_openvino_refuses_linear_attention() -> None:
 
 @pytest.fixture
 def plain(tmp_path: Path) -> Path:
-    saved(transformers.LlamaConfig(**TEXT), tmp_path / "plain")
+    widths = {"hidden_size": 64, "head_dim": 16}  # on CPUs with AVX-512, bitsandbytes needs rows of whole blocks
+    saved(transformers.LlamaConfig(**TEXT | widths), tmp_path / "plain")
     return tmp_path / "plain"
 
 

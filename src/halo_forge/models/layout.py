@@ -130,8 +130,8 @@ def unified_share(model: ModelDescription, card: Card, total_memory: int, tokens
     return round(min(max(_UNIFIED_SHARE * total_memory, needed), card.memory) / total_memory, 3)
 
 
-def context_shortage(model: ModelDescription, machine: Machine, engine: EngineChoice) -> str | None:
-    """A message if the weights fit their cards, but the KV cache of the longest answer does not."""
+def context_shortage(model: ModelDescription, machine: Machine, engine: EngineChoice, otherwise: str) -> str | None:
+    """A message if the KV cache of the longest answer does not fit. `otherwise` is the advice if hardly any does."""
     layout = plan_layout(model, machine, engine)
     cards, longest = [machine.cards[card].memory for card in layout.groups[0]], _longest(model, engine)
     weights = model.bytes_in(layout.options["dtype"])
@@ -141,8 +141,10 @@ def context_shortage(model: ModelDescription, machine: Machine, engine: EngineCh
     room = (_VLLM_SHARE * sum(cards) - weights) / _cache_copies(model, len(cards))
     if (tokens := bisect_right(range(1, longest + 1), room, key=model.cache.bytes_for)) == longest:
         return None
-    left = f"room for about {tokens // 100 * 100:,} tokens" if tokens >= 100 else "hardly any room"
-    return f"the weights leave {left} in {_title(cards)}, and an answer may have {longest:,} with its prompt"
+    if tokens < _USUAL_TOKENS:
+        return f"the weights leave hardly any room for sampling in {_title(cards)}; {otherwise}"
+    left = f"the weights leave room for about {tokens // 100 * 100:,} tokens in {_title(cards)}"
+    return f"{left}, so longer answers can't be finished; the limit is {longest:,}, and --max-tokens lowers it"
 
 
 def sampling_shortage(model: ModelDescription, machine: Machine, engine: EngineChoice, otherwise: str) -> str | None:

@@ -81,8 +81,8 @@ def plan_machine(
         layout = plan_layout(trained, machine, choices.engine)
         if (shortage := sampling_shortage(trained, machine, choices.engine, _WITHOUT_SAMPLING)) is not None:
             obstacles.append(shortage)
-        elif (shortage := context_shortage(trained, machine, choices.engine)) is not None:
-            warnings.append(f"{shortage}; {_WITHOUT_SAMPLING}")
+        elif (shortage := context_shortage(trained, machine, choices.engine, _WITHOUT_SAMPLING)) is not None:
+            warnings.append(shortage)
     elif choices.engine is not None and trained.stored_bytes > machine.main_memory:
         what = f"the model's {format_bytes(trained.stored_bytes)} will not fit into this machine for sampling"
         obstacles.append(f"{what}: it has {format_bytes(machine.main_memory)} free; {_WITHOUT_SAMPLING}")

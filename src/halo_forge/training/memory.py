@@ -101,9 +101,8 @@ class TrainingMemory:
         scores = EAGER_SCORE_BYTES * shape.heads * (length or tokens) if shape.has_eager_attention else 0
         saved = shape.layers * (shape.hidden * device.float_bytes if checkpointing else layer + scores)
         saved += int(_OVERHEAD[device.kind] * shape.layers * layer)
-        step = tokens * (saved + _BACKWARD_LAYERS * (layer + scores)) + loss_bytes(
-            tokens, shape.vocabulary, device.kind
-        )
+        step = tokens * (saved + _BACKWARD_LAYERS * (layer + scores))
+        step += loss_bytes(tokens, shape.vocabulary, device.kind)
         merging = self._merging_bytes if device.kind == "cpu" else 0
         return int(_LIBRARY_BYTES + adapter + max(_WEIGHT_FACTOR * weights + step, merging))
 

@@ -179,11 +179,11 @@ def test_no_copies_are_made_whose_context_would_cut_answers(
     engine, machine = replace(ALL, tokens=tokens), MACHINES["two 4090s"]
     layout = plan_layout(model, machine, engine)
     assert " ".join([str(layout), *(layout.options.keys() - {"dtype"})]) == expected
-    assert context_shortage(model, machine, engine) is None
+    assert context_shortage(model, machine, engine, "") is None
 
 
 def test_a_shortage_states_the_memory() -> None:
-    short = context_shortage(AWQ_32B, MACHINES["4090"], replace(ALL, tokens=32_000))
+    short = context_shortage(AWQ_32B, MACHINES["4090"], replace(ALL, tokens=32_000), "")
     assert "room for about 11,600 tokens in 1 GPU with 25.4 GB" in str(short)
     assert "65.6 GB will not fit into 2 GPUs with 50.8 GB" in planned("32B", MACHINES["two 4090s"]).obstacles[0]
 

@@ -124,7 +124,7 @@ def _described(weights: Checkpoint, file_bytes: int, _file_versions: object) -> 
     return model if name is not None and file_bytes else replace(model, stored_bytes=model.unpacked_bytes)
 
 
-def _dtype(directory: Path, config: Any, weight_format: str | None) -> str:
+def _dtype(directory: Path, config: Any, quantization: str | None) -> str:
     if (named := config_value(config, "dtype")) is not None:
         return str(named).removeprefix("torch.")
 
@@ -134,7 +134,7 @@ def _dtype(directory: Path, config: Any, weight_format: str | None) -> str:
     for file in directory.glob("*.safetensors"):
         with suppress(OSError, ValueError, LookupError):  # the loader reports a damaged file
             tensors += [(one.dtype, one.data_range.size) for one in SafetensorsLocal(file).tensors.values()]
-    return dtype_of_tensors(tensors) or ("float32" if weight_format is None else "bfloat16")
+    return dtype_of_tensors(tensors) or ("float32" if quantization is None else "bfloat16")
 
 
 def _with_layers(model: ModelDescription, empty: Any) -> ModelDescription:
@@ -182,6 +182,9 @@ def kv_cache(text: Any) -> KvCache:
 
         layer_heads, width = _cached_heads(layer)
         heads.append(layer_heads)
+        if rate := (getattr(layer, "compress_rates", None) or {}).get(kind):  # DeepSeek-V4: one key for several tokens
+            index = _number(layer, "index_head_dim") if "sparse" in kind else 0
+            full, kind = full + 2 * (_number(layer, "head_dim") + index) // rate, "sliding_attention"
         if kind in _WINDOW_KEYS and (size := _number(layer, _WINDOW_KEYS[kind])):
             windowed, window = windowed + 2 * layer_heads * width, max(window, size)
         else:

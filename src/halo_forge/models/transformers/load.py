@@ -196,6 +196,8 @@ def load(
         for adapter in weights.adapters:
             adapted = adapters.with_adapter(model, adapter)
             model = adapters.merged(adapted, scratch=scratch) if merges else adapted.get_base_model()
+        if in_4_bits and described.format is not None:  # transformers leaves the other tensors of such a base as stored
+            model = cast(model, target_dtype)
         model = model.eval() if is_packed else cast(model, target_dtype).to(device).eval()
     if missing := sorted(loading_info["missing_keys"]):
         raise ModelError(
@@ -221,7 +223,8 @@ def cast(model: Any, dtype: Any) -> Any:
     if dtype == torch.float16:
         float32_modules |= {*(model._keep_in_fp32_modules or ())}
     for name, weights in model.named_parameters():
-        if weights.is_floating_point() and not any(part in name for part in float32_modules):
+        is_packed = hasattr(weights, "quant_state")  # bitsandbytes may store its bits in floats
+        if weights.is_floating_point() and not is_packed and not any(part in name for part in float32_modules):
             weights.data = weights.data.to(dtype)
     model.config.dtype = dtype
     return model
