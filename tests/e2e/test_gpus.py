@@ -142,7 +142,7 @@ def test_a_qlora_is_trained_and_measured_on_a_card_that_holds_only_4_bits(machin
     from support.thinkers import thinker
 
     folder = machine.halo.directory
-    bytes_tokenizer(in_4_bits(thinker(folder / "nf4/wide", mlp=16_384, layers=4)))
+    bytes_tokenizer(in_4_bits(thinker(folder / "nf4/wide", mlp=4096, layers=12)))
     megabytes = (folder / "nf4/wide/model.safetensors").stat().st_size / 1e6
     small = {"SIMULATED_FREE_MB": f"{0.9 * megabytes}", "HF_HUB_OFFLINE": "1"}
 
