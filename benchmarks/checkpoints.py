@@ -1,7 +1,7 @@
 """Compares our handling of checkpoints with the libraries' own.
 
 ``checkpoints.py cache CONFIG.json...`` compares the planned KV cache with the one that transformers fills.
-``checkpoints.py adapter MODEL`` packs a hub's model in NF4, and samples a random adapter on it with our engine and PEFT.
+``checkpoints.py adapter MODEL`` packs a hub's model in NF4, and samples a random adapter with our engine and PEFT.
 """
 
 from __future__ import annotations

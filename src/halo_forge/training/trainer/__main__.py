@@ -17,9 +17,11 @@ import traceback
 import warnings
 from pathlib import Path
 
+from halo_forge._util.text import format_bytes
 from halo_forge.errors import HaloForgeError, TrainingError, first_line, is_out_of_memory, last_line
 from halo_forge.models.base import gc_paused
 from halo_forge.models.gpu_advice import shared_memory_advice, triton_advice
+from halo_forge.models.sizing import this_machine
 from halo_forge.training.job import Diverged, Job, check_figures, check_losses, prepare_environment
 
 prepare_environment(os.environ)
@@ -57,7 +59,8 @@ def main(path: str, rank: str = "0", rendezvous: str | None = None) -> int:
 def _failure(error: Exception) -> dict[str, str]:
     causes = (error, error.__cause__ or error)  # an error of loading has been turned into a `ModelError`
     if any(isinstance(cause, torch.OutOfMemoryError) for cause in causes):
-        return {"out_of_memory": "the GPU's memory"}
+        size = "".join(f" of {format_bytes(card.memory)}" for card in this_machine().cards[:1])
+        return {"out_of_memory": f"the GPU's memory{size}"}
     if any(map(is_out_of_memory, causes)):
         return {"out_of_memory": "memory"}
     if isinstance(error, HaloForgeError):
