@@ -70,7 +70,7 @@ class ModelRecord(Section):
     @property
     def dtype_option(self) -> dict[str, str]:
         """The option that keeps the data type on a GPU. For transformers, that depends on the release and the card."""
-        device, _, dtype = " ".join(self.runs_as or self.settings_in_version).partition(" ")
+        device, _, dtype = " ".join((self.runs_as or self.settings_in_version)[:1]).partition(" ")
         return {"dtype": dtype} if (self.engine, device) == ("transformers", "cuda") else {}
 
     def with_findings(self, other: ModelRecord) -> Self:
