@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections import Counter, deque
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
@@ -51,6 +52,9 @@ from halo_forge.types.project import Tree
 
 # If a merge is left out for one of these reasons, the commits of its branch are tried one by one.
 _REASONS_TO_SPLIT_MERGE = (Reason.TOO_LARGE, Reason.MERGE, Reason.ROOT, Reason.IN_A_BRANCH)
+# A commit is named as slow after this time, or after this multiple of the tests' time at HEAD if that is longer.
+_SLOW_S, _SLOW_FACTOR = 60, 20
+_POLL_S = 1.0
 
 
 def make_from_commits(request: SetRequest, listener: Listener, cancel: threading.Event) -> tuple[SetFolder, int]:
@@ -194,6 +198,7 @@ class TaskSetBuilder:
         decided = folder.problems.keys() | folder.left_out.keys()
         self.waiting = deque(entry for entry in entries if id_of(entry) not in decided)  # the commits not tried yet
         self._merge_ids: dict[str, str] = {}  # maps a branch's commit to the id of the merge that replaces it
+        self._slow_at: dict[str, float] = {}  # when each commit that is being tested counts as slow
         for entry in maker.log.entries:
             if id_of(entry) in decided:
                 self._skip_branch_commits(entry, folder.left_out.get(id_of(entry)))
@@ -203,30 +208,51 @@ class TaskSetBuilder:
         folder, maker, total = self._folder, self._maker, len(self.waiting)
         spec = maker.request.spec
         limit = len(folder.problems) + total if spec.limit is None else spec.limit
-        running = deque[Future[ScreenedCommit | LeftOut]]()
+        running = deque[Future[ScreenedCommit | LeftOut]]()  # also those that are done, and wait for an earlier one
         packages = Counter[str]()
         pool = ThreadPoolExecutor(spec.worker_count, "screening")
         try:
             while True:
-                while self.waiting and len(running) < min(2 * spec.worker_count, limit - len(folder.problems)):
+                busy = [future for future in running if not future.done()]
+                while self.waiting and len(busy) < 2 * spec.worker_count and len(running) + len(folder.problems) < limit:
                     stop_if_cancelled(cancel)
                     draft = self._draft(self.waiting.popleft())
                     if isinstance(draft, LeftOut):
                         folder.add(draft)
                     else:
-                        running.append(pool.submit(maker.screen, draft))
+                        running.append(pool.submit(self._screen, draft))
+                        busy.append(running[-1])
                 if not running:
                     return
+
                 if spec.limit is None:
-                    listener(Counted("commits", total - len(self.waiting) - len(running), total))
+                    listener(Counted("commits", total - len(self.waiting) - len(busy), total))
                 else:
                     listener(Counted("tasks", len(folder.problems), limit))
+                self._name_slow_commits(listener)
+                if running[0] in busy:
+                    wait(busy, _POLL_S, FIRST_COMPLETED)
+                    continue
+
                 screened = running.popleft().result()
                 if isinstance(screened, LeftOut) and (line := package_note(screened, packages, installs=spec.install)):
                     listener(Note(line))
                 folder.add(screened if isinstance(screened, LeftOut) else maker.record(screened, folder.flaky_tests))
         finally:
             pool.shutdown(cancel_futures=True)
+
+    def _screen(self, draft: Draft) -> ScreenedCommit | LeftOut:
+        name = id_of(draft.entry)
+        self._slow_at[name] = time.monotonic() + max(_SLOW_S, _SLOW_FACTOR * draft.runner.cpu_s)
+        try:
+            return self._maker.screen(draft)
+        finally:
+            self._slow_at.pop(name, None)
+
+    def _name_slow_commits(self, listener: Listener) -> None:
+        for name, slow_at in self._slow_at.copy().items():
+            if slow_at < time.monotonic() and self._slow_at.pop(name, None):
+                listener(Note(f"note: commit {name} takes long to test; a test that hangs is stopped at a time limit"))
 
     def _draft(self, entry: LogEntry) -> Draft | LeftOut:
         if (merge := self._merge_ids.get(entry.hash)) is not None:

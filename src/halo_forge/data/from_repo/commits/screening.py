@@ -90,6 +90,7 @@ class CommitScreening:
         best, results = best_run(self._verifier.run_reference, problems, self._repeat_command, repeats, runner.failing)
         self.commands = ordered[best][0]
         self._failed_before = frozenset[str]()
+        self._was_stopped_before = False  # whether a limit ended the tests before the change
         self._set_baseline(problems[best], results[best])
 
     def _set_baseline(self, problem: Problem, after: RepeatedRun) -> None:
@@ -113,6 +114,7 @@ class CommitScreening:
         before = run_repeated(self._run_before_change, self.problem, self._repeat_command, repeats)
         to_keep = self._passed(before.first)
         self._failed_before = self._names_with_status(Status.FAILED, before.first)
+        self._was_stopped_before = before.first.execution.killed_by is not None
         if to_keep == self._passing:
             return self._why_no_test_fails()
         tests = TaskTests(self._passing - to_keep, to_keep)
@@ -150,7 +152,7 @@ class CommitScreening:
         """If only the changed tests have run so far, run the task's own command, and keep its passing tests too."""
         if self._whole_suite is None:
             return tests
-        changed_files_run, known_passing = self._after, self._passing
+        changed_files_run, known_passing, first_limits = self._after, self._passing, self.problem.limits
         whole_run = run_repeated(self._verifier.run_reference, self._whole_suite, rerun=None, repeats=0)
         tests = _rename_tests(tests, changed_files_run.first, whole_run.first)
         self._set_baseline(self._whole_suite, replace(whole_run, repeats=changed_files_run.repeats))
@@ -158,6 +160,11 @@ class CommitScreening:
             return self._left_out(Reason.TESTS_DO_NOT_RUN, whole_run.why_no_test_passes())
         if tests.to_fix.isdisjoint(self._passing):
             return self._left_out(Reason.OTHER_TESTS, f"{min(tests.to_fix)[:300]} does not pass beside the others")
+        # The other tests may have raised the task's limit so far that the old code is merely slow, and passes.
+        has_more_time = self._was_stopped_before and self.problem.limits != first_limits
+        if has_more_time and tests.to_fix & self._passing <= self._passed(self._run_before_change(self.problem)):
+            return self._left_out(Reason.NO_TEST_FAILS)
+
         new_passing = self._passing - known_passing - tests.to_fix - tests.flaky - tests.unfair
         to_fix, to_keep = tests.to_fix & self._passing, (tests.to_keep & self._passing) | new_passing
         all_tests = replace(tests, to_fix=to_fix, to_keep=to_keep)
