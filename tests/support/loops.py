@@ -64,7 +64,9 @@ class Notebooks:
         return problem.prompt
 
     @contextlib.contextmanager
-    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[Notebook]:
+    def open(
+        self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float, overlay: object = None
+    ) -> Iterator[Notebook]:
         yield Notebook(path, next(self._numbers))
 
 

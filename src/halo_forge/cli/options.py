@@ -363,6 +363,20 @@ class AgentOptions(Options):
             show_default="100",
         ),
     ] = None
+    with_files: Annotated[
+        str | None,
+        path_option(
+            role=Role.FILE,
+            metavar="DIR",
+            help="Add this folder's files, such as AGENTS.md or a skill, to each workspace.",
+        ),
+    ] = None
+    without_files: Annotated[
+        list[str] | None,
+        text_option(
+            metavar="PATTERN", help="Remove files from each workspace, by a pattern as in .gitignore; repeatable."
+        ),
+    ] = None
 
 
 class JudgingOptions(Options):

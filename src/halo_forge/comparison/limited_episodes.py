@@ -37,9 +37,9 @@ def lower_limits(result: Result, compared: Sequence[Result]) -> list[Ending]:
 
 
 def is_same_agent(first: Result, second: Result) -> bool:
-    """Whether two results are of one model in one program."""
+    """Whether two results are of one model in one program, with the same files."""
     a, b = first.run_record, second.run_record
-    if (a.agent.program, a.agent.format) != (b.agent.program, b.agent.format):
+    if (a.agent.program, a.agent.format) != (b.agent.program, b.agent.format) or a.agent.overlay != b.agent.overlay:
         return False
     if a.model.sha256 is not None:
         return a.model.sha256 == b.model.sha256

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from halo_forge.errors import pluralise
+from halo_forge.errors import first_few, pluralise
 from halo_forge.results.failure_facts import Fact
 from halo_forge.results.schema import Result
 from halo_forge.types.episode import Ending, Episode, SideStepKind
@@ -53,6 +53,11 @@ def effort_lines(result: Result) -> Iterator[str]:
         parts = (result.run_record.agent.program_version or "").split(", ")
         version = ", ".join(part for part in parts if not part.startswith("sha256:"))  # a hash tells a reader nothing
         yield f"agent program: {program} {version}".rstrip()
+    judged = pluralise(agent.episodes, "episode")
+    if seen := sorted(agent.seen_files.items(), key=lambda item: -item[1]):
+        yield f"files that the model saw, of {judged}: {first_few([f'{path} in {count}' for path, count in seen], 5)}"
+    if agent.with_removed_files is not None:
+        yield f"--without-files removed files in {agent.with_removed_files} of {judged}"
     errors = pluralise(agent.format_errors, "format error")
     yield (
         f"steps: a median of {agent.median_steps:g} per episode, at most {agent.max_steps}; "

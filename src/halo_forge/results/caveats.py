@@ -282,6 +282,18 @@ def _edited_tasks(run: _JudgedRun) -> Iterator[Caveat]:
         yield Caveat("edited_tasks", what, problems=len(edited))
 
 
+def _unused_files(run: _JudgedRun) -> Iterator[Caveat]:
+    if (agent := run.result.agent) is None:
+        return
+    if unseen := [path for path, episodes in agent.seen_files.items() if not episodes]:
+        advice = "halo-forge's own loop loads no file, so choose an --agent-program"
+        if (program := run.record.agent.program) is not None:
+            advice = f"check which file names {program} reads"
+        yield Caveat("unseen_files", f"the model saw {_ids(unseen)} in no episode", advice)
+    if agent.with_removed_files == 0:
+        yield Caveat("nothing_removed", "--without-files matched no file of any task", "check its patterns")
+
+
 def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
     def can_be_forged(problem: Problem) -> bool:
         return problem.shares_process or (not problem.for_training and runs_in_process(problem))
@@ -613,6 +625,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _not_official_images,
     _visible_tests,
     _edited_tasks,
+    _unused_files,
     _in_process,
     _needs_one_process,
     _prompt_too_long,

@@ -88,6 +88,16 @@ class TryCount(_ResultModel):
         return self
 
 
+class Effort(_ResultModel):
+    """Sums over the judged episodes of one problem; null if something was not counted."""
+
+    prompt_tokens: Count | None = None
+    completion_tokens: Count | None = None
+    steps: Count | None = None
+    cost: Amount | None = None
+    """US dollars"""
+
+
 class ProblemCount(_ResultModel):
     """Counts for one problem, used to pair runs."""
 
@@ -110,6 +120,8 @@ class ProblemCount(_ResultModel):
     """samples that failed because a limit cut them"""
     limited: dict[str, Count] = _omitted_if_empty({})
     """failed episodes that a limit ended, by ending"""
+    effort: Effort | None = _omitted_if_none()
+    """only for an agent"""
 
     @model_validator(mode="after")
     def _at_most_n(self) -> Self:
@@ -260,6 +272,10 @@ class AgentCount(_ResultModel):
     """tokens of the longest conversation"""
     endings: dict[str, EndingCount] = {}
     """by why they ended; definitions: docs/reference/agents.md"""
+    seen_files: dict[Label, Count] = _omitted_if_empty({})
+    """for each text file of --with-files, the episodes in which it was sent to the model"""
+    with_removed_files: Count | None = _omitted_if_none()
+    """episodes from whose workspace --without-files took a file"""
 
 
 class MeanTokens(_ResultModel):

@@ -22,6 +22,7 @@ from halo_forge.results.schema import (
     AgentCount,
     CategoryCount,
     Cost,
+    Effort,
     EndingCount,
     Intervals,
     ProblemCount,
@@ -62,6 +63,9 @@ class _Tally:
     first_passed: bool = False
     first_unscored_index: float = math.inf
     limited: Counter[str] = field(default_factory=Counter)
+    episodes: int = 0  # those with a verdict, which `steps` and `usage` cover
+    steps: int = 0
+    usage: Usage = NO_TOKENS
 
     def add(self, verdict: Verdict, *, is_answered: bool) -> None:
         if verdict.outcome is Outcome.JUDGE_ERROR:
@@ -83,8 +87,11 @@ class _Tally:
         """The unscored samples that could have had a verdict. If the judge gave none, the problem may be at fault."""
         return self.unscored - self.with_unusable_tests if self.n else self.unanswered
 
-    def count(self, cut: int) -> ProblemCount:
+    def count(self, cut: int, prices: Prices | None) -> ProblemCount:
+        usage, cost = self.usage, (prices or ONLY_STATED_COSTS).cost(self.usage)
+        effort = Effort(prompt_tokens=usage.prompt, completion_tokens=usage.completion, steps=self.steps, cost=cost)
         return ProblemCount(
+            effort=effort if self.episodes == self.n else None,
             cut=cut,
             limited=dict(sorted(self.limited.items())),
             n=self.n,
@@ -158,6 +165,8 @@ class _EpisodeTally:
     _max_context: int | None = None
     _contexts: set[int] = field(default_factory=set)  # 0 stands for an unknown one
     _filled_contexts: set[int] = field(default_factory=set)
+    _seen_files: Counter[str] = field(default_factory=Counter)
+    _with_removed_files: int | None = None
 
     @property
     def context(self) -> int | None:
@@ -171,6 +180,10 @@ class _EpisodeTally:
         self._contexts.add(episode.context or 0)
         if episode.ending is Ending.CONTEXT_FULL:
             self._filled_contexts.add(episode.context or 0)
+        for path, is_seen in (episode.seen_files or {}).items():
+            self._seen_files[path] += is_seen
+        if episode.removed_files is not None:
+            self._with_removed_files = (self._with_removed_files or 0) + (episode.removed_files > 0)
         for step in episode.steps:
             self._commands += len(step.calls)
             self._format_errors += step.format_error is not None
@@ -202,6 +215,8 @@ class _EpisodeTally:
             not_started=self.not_started,
             max_context=self._max_context,
             endings=endings,
+            seen_files=dict(sorted(self._seen_files.items())),
+            with_removed_files=self._with_removed_files,
         )
 
 
@@ -241,8 +256,12 @@ class Summary:
         self._failures.add(problem, judged.sample, judged.verdict)
         if (episode := judged.sample.episode) is not None:
             self._episodes.add(episode, passed=judged.verdict.passed)
+            tally = self._tallies[problem.id]
+            tally.episodes += 1
+            tally.steps += len(episode.steps)
+            tally.usage += judged.sample.usage
             if episode.ending in LIMIT_ENDINGS and not judged.verdict.passed:
-                self._tallies[problem.id].limited[str(episode.ending)] += 1
+                tally.limited[str(episode.ending)] += 1
             if not episode.can_continue:
                 self.symptoms.final_endings.add(episode.ending)
 
@@ -264,7 +283,7 @@ class Summary:
             spans, judging, measured, load_s = phase_spans(()), JudgingTime(), (), None
         scored = [tally for tally in tallies if tally.n]
         counts = [(tally.n, tally.passed) for tally in scored]
-        problems = {tally.problem.id: tally.count(symptoms.cut[tally.problem.id]) for tally in scored}
+        problems = {tally.problem.id: tally.count(symptoms.cut[tally.problem.id], prices) for tally in scored}
         has_groups = any(problem.group is not None for problem in problems.values())
         groups = group_names(problems, problems) if has_groups else None
 

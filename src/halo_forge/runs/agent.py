@@ -9,6 +9,7 @@ from dataclasses import replace
 from halo_forge._util.loader_names import without_function
 from halo_forge.errors import UserError
 from halo_forge.problems.registry import SET_FILE
+from halo_forge.runs.overlay import read_overlay
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.agent.config import DEFAULT_MAX_STEPS, AgentConfig, default_agent_config
 from halo_forge.solvers.agent.solver import AgentSolver
@@ -17,6 +18,7 @@ from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
 from halo_forge.types.episode import AgentFormat
 from halo_forge.types.events import Listener, Note
+from halo_forge.types.overlay import Overlay
 
 
 def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
@@ -37,7 +39,7 @@ def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
     settings = AgentSettings(
         AgentFormat.TOOLS, max_steps, program.digest, program=program.name, program_version=installation.version
     )
-    return ProgramSolver(program, installation, settings, _instruction)
+    return ProgramSolver(program, installation, replace(settings, overlay=_overlay(spec)), _instruction)
 
 
 def _instruction(problem: Problem) -> str:
@@ -56,7 +58,11 @@ def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
     settings = _agent_settings(spec, config)
     for note in _notes(spec, config):
         listener(Note(f"note: --agent-config: {note}"))
-    return AgentSolver(config, settings)
+    return AgentSolver(config, replace(settings, overlay=_overlay(spec)))
+
+
+def _overlay(spec: RunSpec) -> Overlay | None:
+    return read_overlay(spec.with_files, spec.without_files or ())
 
 
 def _config(spec: RunSpec) -> AgentConfig:

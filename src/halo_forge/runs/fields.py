@@ -181,6 +181,16 @@ def _as_json_value(value: Any) -> object:
     raise TypeError(f"it has a value of type {type(value).__name__}")
 
 
+def parse_patterns(value: object) -> tuple[str, ...] | None:
+    """The patterns of ``--without-files``; ``None`` for an empty list, with which a suite's entry overrides others."""
+    patterns = several(value)
+    if not isinstance(patterns, tuple) or not all(
+        isinstance(one, str) and one and one.isprintable() for one in patterns
+    ):
+        raise UserError(f"--without-files {value!r:.60}: give patterns as in .gitignore, such as AGENTS.md")
+    return tuple(re.sub(r"^\./", "/", pattern) for pattern in patterns) or None  # git would match nothing with "./"
+
+
 def several(value: object) -> Any:
     """The values of a repeatable option as a tuple. A string or path is one item, and a mapping is no list."""
     if isinstance(value, str | os.PathLike):

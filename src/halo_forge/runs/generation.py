@@ -223,6 +223,7 @@ class Generation:
             on_step=counts.stepped,
             on_episode=counts.played,
             cancel=cancel,
+            overlay=self._request.overlay,
         )
         try:
             with self._request.solver.open(engine, session) as sampler:

@@ -23,6 +23,7 @@ from halo_forge.runs.episode_limits import RaisedLimits
 from halo_forge.runs.inputs import ChosenProblems, load_few_shot
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.outputs import result_file
+from halo_forge.runs.overlay import refuse_hidden_tests
 from halo_forge.runs.resume import (
     Resumption,
     stored_default_limit,
@@ -39,6 +40,7 @@ from halo_forge.store.record import LimitOrigin, RunRecord, SamplingRecord
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Prices, Problem, SamplingOverrides
 from halo_forge.types.events import Listener, Note
+from halo_forge.types.overlay import Overlay
 
 _FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
 
@@ -88,15 +90,22 @@ class ModelRequest:
         check_request(replace(of_engine, options=spec.engine_option, gpus=spec.gpus))
 
         request = cls(spec, chosen, source, solver, sampling, source.name, chooses_gap_limit)
+        if request.overlay is not None:
+            refuse_hidden_tests(request.overlay, spec, request.output, problems)
         has_run = os.path.exists(request.files.run)  # a list of servers may be too long for a file name
         return request.with_stored_defaults().with_prices(None) if has_run else request
 
     @property
+    def overlay(self) -> Overlay | None:
+        return None if self.solver.agent is None else self.solver.agent.overlay
+
+    @property
     def name(self) -> str:
-        """The model's name in results, with its agent program."""
+        """The model's name in results, with its agent program and its overlay."""
         agent = self.solver.agent
         program = "" if agent is None or agent.program is None else f" in {agent.program}"
-        return self.spec.model_name or self.own_name + program
+        files = "" if self.overlay is None else f" {self.overlay.label}"
+        return self.spec.model_name or self.own_name + program + files
 
     @property
     def output(self) -> Path:

@@ -47,6 +47,7 @@ from halo_forge.runs.fields import (
     parse_keys,
     parse_ks,
     parse_metrics,
+    parse_patterns,
     parse_request_fields,
     parsed_by,
     path_or_rows,
@@ -72,7 +73,7 @@ _AS_DAY = parsed_by(lambda day: f"{day:%Y-%m-%d}" if isinstance(day, date) else 
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
 Gpus = Annotated[GpuChoice, parsed_by(parse_gpus)]
-AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
+AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps", "with_files", "without_files")
 _NOT_FOR_AGENTS = ("tries", "feedback", "protocol", "few_shot", "stop", "stop_after_code")
 _NOT_FOR_FIM = (
     *AGENT_SETTINGS, "tries", "few_shot", "system_prompt", "thinking", "reasoning_effort", "think_budget",
@@ -233,6 +234,8 @@ class RunSettings(_WithControls, frozen=True):
     agent_config: PathName | None = None
     agent_program: PathName | None = None
     max_steps: Annotated[int | None, at_least(1)] = None
+    with_files: PathName | None = None
+    without_files: Annotated[Sequence[str] | None, parsed_by(parse_patterns)] = None
 
     # This comes first, because other checks advise adding options that an agent refuses.
     @model_validator(mode="after")
@@ -474,7 +477,7 @@ def _as_options(name: str, value: Any) -> list[str]:
         return [option_of(name if value else f"no_{name}")]
     elif isinstance(value, Mapping):
         values = [f"{key}={item}" for key, item in value.items()]
-    elif name == "stop":
+    elif name in ("stop", "without_files"):
         values = list(value)
     elif isinstance(value, list | tuple):
         values = [shlex.join(value) if name == "compile_flags" else ",".join(map(str, value))]

@@ -5,17 +5,19 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Protocol
 
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities
 from halo_forge.models.messages import Reply
 from halo_forge.solvers.episodes.parallel import ParallelEpisodes, Play
+from halo_forge.solvers.episodes.seen_files import SeenFiles
 from halo_forge.solvers.episodes.watching import CacheWatch
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces, Workspaces
 from halo_forge.store import RunStore
 from halo_forge.types import JSONObject, Prices
 from halo_forge.types.episode import AgentFormat, EpisodeProgress, Step
+from halo_forge.types.overlay import Overlay
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +31,7 @@ class AgentSettings:
         max_cost: the cost in US dollars, computed from `prices`, at which an episode ends.
         mentions_step_limit: whether the prompts tell the model `max_steps`.
         program, program_version: the name and version of the external agent program, if one is used.
+        overlay: the files that each workspace gains and loses.
     """
 
     format: AgentFormat
@@ -39,10 +42,14 @@ class AgentSettings:
     mentions_step_limit: bool = False
     program: str | None = None
     program_version: str | None = None
+    overlay: Overlay | None = None
 
     def identity(self) -> JSONObject:
         """The settings as a run stores them."""
-        identity_fields = asdict(self)
+        identity_fields = asdict(replace(self, overlay=None))
+        del identity_fields["overlay"]
+        if self.overlay is not None:
+            identity_fields |= {"with_files": self.overlay.digest, "without_files": list(self.overlay.without)}
         del identity_fields["mentions_step_limit"]  # follows from the other settings
         if self.program is None:
             del identity_fields["program"], identity_fields["program_version"]
@@ -68,6 +75,7 @@ class SolverSession:
         has_prices: whether the prices of tokens are known.
         on_step: is called, from any thread, with each reply within an episode.
         on_episode: is called, from any thread, with the progress of an episode.
+        overlay: that of the solver's `AgentSettings`.
     """
 
     store: RunStore
@@ -78,12 +86,15 @@ class SolverSession:
     on_step: Callable[[Reply], None]
     on_episode: Callable[[EpisodeProgress], None]
     cancel: threading.Event
+    overlay: Overlay | None = None
 
     def episodes(self, engine: Engine, play: Play, stop: threading.Event | None = None) -> Sampler:
         """The source of samples for a solver that plays episodes. If tokens cost money, the prompt cache is watched."""
         is_paid = self.has_prices or capabilities(engine).is_hosted
         on_reply = CacheWatch(self.on_step) if is_paid else self.on_step
         is_new_run = not (self.store.judged_keys or self.store.waiting_keys)
+        if self.overlay is not None and self.overlay.tree.files:
+            play = SeenFiles(play, self.overlay.tree).play
         return ParallelEpisodes(engine, play, self.lanes, on_reply, is_new_run=is_new_run, stop=stop)
 
 

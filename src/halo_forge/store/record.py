@@ -87,6 +87,13 @@ class AgentRecord(Section):
     prices: JSONObject | None = field(default=None, metadata=KEEPS_KEY)
     program: str | None = None
     program_version: str | None = None
+    with_files: str | None = None  # `Overlay.digest`
+    without_files: tuple[str, ...] = ()
+
+    @property
+    def overlay(self) -> tuple[str | None, tuple[str, ...]]:
+        """What tells the variants of an agent apart."""
+        return self.with_files, self.without_files
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -204,6 +204,7 @@ class EpisodeProgress:
         return cls(problem_id, index, len(steps), tokens, command)
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Episode:
     """An agent's whole conversation.
@@ -218,6 +219,8 @@ class Episode:
         last_words: the exit status and output of an agent program that failed or hung.
         warnings: the parts of an agent program's requests that the bridge (our proxy to the model) refused or dropped.
         context: the model's context length in tokens, if it was known.
+        seen_files: for each text file of ``--with-files``, whether it was sent to the model.
+        removed_files: how many files ``--without-files`` took from the workspace.
     """
 
     format: AgentFormat
@@ -231,6 +234,8 @@ class Episode:
     last_words: str | None = None
     warnings: tuple[str, ...] = ()
     context: int | None = None
+    seen_files: dict[str, bool] | None = None
+    removed_files: int | None = None
 
     @property
     def has_requests(self) -> bool:

@@ -111,6 +111,7 @@ class Answer:
     text: str
     form: SampleForm
     left_out: tuple[str, ...] = ()  # lines that name the changed files that do not count, and say why
+    removed_files: int | None = None  # see `Episode.removed_files`
 
 
 class ErrorCause(StrEnum):

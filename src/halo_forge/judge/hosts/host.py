@@ -16,6 +16,7 @@ from halo_forge.solvers.episodes.workspaces import Shell, Workspaces
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.shell import AgentShell, AgentWorkspaces
 from halo_forge.types import Answer, CommandResult, Problem
+from halo_forge.types.overlay import Overlay
 from halo_forge.verifiers.config import JudgeConfig
 
 
@@ -41,11 +42,19 @@ class Host:
         self._cancel = cancel or ThreadCancel()
         self._episodes: dict[int, _Episode] = {}
 
-    def open(self, key: int, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> str:
+    def open(
+        self,
+        key: int,
+        problem: Problem,
+        path: str,
+        env: Mapping[str, str],
+        cpu_s: float,
+        overlay: Overlay | None = None,
+    ) -> str:
         """Open a workspace and return its path. The caller must call `close_episode` even if this fails."""
         self._episodes.setdefault(key, _Episode()).has_started = True
         with self._locked(key) as episode:
-            episode.shell = episode.resources.enter_context(self._workspaces.open(problem, path, env, cpu_s))
+            episode.shell = episode.resources.enter_context(self._workspaces.open(problem, path, env, cpu_s, overlay))
             return episode.shell.path
 
     def run(self, key: int, number: int, command: str) -> CommandResult:

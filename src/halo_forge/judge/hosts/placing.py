@@ -16,6 +16,7 @@ from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Answer, CommandResult, Problem
+from halo_forge.types.overlay import Overlay
 
 COMMANDS_PER_CPU = 2  # more than one, because a command may block instead of computing
 
@@ -48,12 +49,14 @@ class HostedWorkspaces:
         return kind_of(problem).describe(problem)
 
     @contextmanager
-    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[_HostedShell]:
+    def open(
+        self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float, overlay: Overlay | None = None
+    ) -> Iterator[_HostedShell]:
         key = next(self._keys)
         with self._place(problem) as host:
             try:
                 with host.slots.take(host.cancel):
-                    real_path = host.call("open", key, problem, path, dict(env), cpu_s)
+                    real_path = host.call("open", key, problem, path, dict(env), cpu_s, overlay)
                 yield _HostedShell(host, key, real_path)
             finally:
                 with suppress(JudgeError, Cancelled):  # if this fails, the workspace is removed when its host exits

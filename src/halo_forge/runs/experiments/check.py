@@ -51,7 +51,7 @@ _NOT_DIGESTED = (
     "output",
 )
 # The digest has what these files hold, so it does not matter how their paths are written.
-_DIGESTED_BY_CONTENT = ("prompts", "only", "few_shot", "python", "agent_config", "agent_program")
+_DIGESTED_BY_CONTENT = ("prompts", "only", "few_shot", "python", "agent_config", "agent_program", "with_files")
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,6 +31,7 @@ from halo_forge.runs.costs import is_free, without_needless_limits
 from halo_forge.runs.experiments.model_patterns import matching_models
 from halo_forge.runs.fields import SCRIPTED, Shard, expand_user_path
 from halo_forge.runs.outputs import result_file, safe_name
+from halo_forge.runs.overlay import read_overlay
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings, RunSpec, ScoreSettings
 from halo_forge.solvers.program.definition import shipped_programs
 from halo_forge.types.events import Listener, Note, ignore
@@ -39,7 +40,7 @@ _KEYS = frozenset(RunSpec.model_fields) - {"samples_file", "skip_unknown"}
 _SET_KEYS = ("prompts", "few_shot", "data", "train_prompts", "also_test")  # each names a problem set
 _PATH_KEYS = (
     *_SET_KEYS, "model", "teacher", "only", "train_only", "python", "agent_config", "agent_program", "cluster",
-    "llama_cpp",
+    "llama_cpp", "with_files",
 )  # fmt: skip
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
 _COMMAND_LINE_FOLDER = "results/ranking"
@@ -366,9 +367,15 @@ def _top_level_entry(shared: dict[str, Any], entries: _Entries, title: str, key:
 
 
 def _default_name(entry: Mapping[str, Any], key: str, engine: object) -> str:
-    """An entry's name with its agent program, because a suite may run the same model in several programs."""
+    """An entry's name with its agent program and its overlay, because a suite may have several variants of a model."""
     name, program = _name_of(entry, key, engine), entry.get("agent_program")
-    return f"{name} in {Path(program).stem}" if isinstance(program, str) and "model_name" not in entry else name
+    if "model_name" in entry:
+        return name
+    if isinstance(program, str):
+        name += f" in {Path(program).stem}"
+    files = RunSettings(with_files=entry.get("with_files"), without_files=entry.get("without_files"))
+    overlay = read_overlay(files.with_files, files.without_files or ())
+    return name if overlay is None else f"{name} {overlay.label}"
 
 
 def _name_of(entry: Mapping[str, Any], key: str, engine: object = None) -> str:

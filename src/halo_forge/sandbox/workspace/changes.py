@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import os
 import stat
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Set
 from dataclasses import dataclass
 from io import BufferedReader
 from pathlib import Path
@@ -38,10 +38,11 @@ class _Entry(NamedTuple):
 
 
 class Snapshot:
-    """The state of the files below `tree` when the snapshot was made."""
+    """The state of the files below `tree` when the snapshot was made, apart from the `ignored` paths."""
 
-    def __init__(self, tree: Path) -> None:
+    def __init__(self, tree: Path, ignored: Set[str] = frozenset()) -> None:
         self._tree = tree
+        self._ignored = ignored
         os.utime(tree.parent)  # touch it, to read the time from the file system's own clock, which may be coarse
         self._created_ns = tree.parent.stat().st_ctime_ns
         self._entries = {path: _Entry(status, self._digest(path, status)) for path, status in self._files().items()}
@@ -70,6 +71,7 @@ class Snapshot:
             path: status
             for path, status in walk(self._tree, skipped_names=(".git",))
             if status is not None and (stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode))
+            if path not in self._ignored
         }
 
     def _differs(self, path: str, status: os.stat_result) -> bool:

@@ -7,7 +7,7 @@ import os
 import shlex
 import socket
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from pathlib import Path
 
@@ -321,10 +321,10 @@ class Workspace(Closeable):
             self._files.link(path, content.link)
         return len(content.content)
 
-    def mark(self) -> None:
-        """Make the present state of the tree the base of `changes`."""
+    def mark(self, *, ignored: Set[str] = frozenset()) -> None:
+        """Make the present state of the tree the base of `changes`, which then never has the `ignored` paths."""
         with self._exclusive():
-            self._snapshot = Snapshot(self._volume.tree)
+            self._snapshot = Snapshot(self._volume.tree, ignored)
             self._gauge.mark()
 
     def changes(self, include: Callable[[str, int], bool] = lambda path, size: True) -> dict[str, File | None]:

@@ -79,12 +79,14 @@ class _Player:
 
     def play(self, ask: Ask) -> Sample:
         """Play the episode to its end. If its workspace is lost, continue in a new one."""
-        config = self._config
+        config, overlay = self._config, self._agent.limits.overlay
         ending: Ending | None = None
         losses_by_step = Counter[int]()  # number of steps -> workspaces lost at that point
         while True:
             try:
-                with self._agent.workspaces.open(self._problem, config.path, config.env, config.command_cpu_s) as shell:
+                with self._agent.workspaces.open(
+                    self._problem, config.path, config.env, config.command_cpu_s, overlay
+                ) as shell:
                     self._start(shell)
                     ending = ending or self._play_steps(ask, shell)  # it is set if the loss came after the last step
                     return self.sample(ending, shell.answer(config.submitting.patch(self._submission)))

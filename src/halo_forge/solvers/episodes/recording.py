@@ -98,7 +98,7 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
         seed=seed,
         model=next(unexpected_models, None) or next((step.model for step in steps if step.model), None),
         anomalies=tuple(sorted(anomalies)) or None,
-        episode=replace(episode, steps=steps, left_out=answer.left_out),
+        episode=replace(episode, steps=steps, left_out=answer.left_out, removed_files=answer.removed_files),
         **total_usage(step for step in steps if not step.is_withheld).fields(),
     )
 

@@ -10,6 +10,7 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Protocol
 
 from halo_forge.types import Answer, CommandResult, Problem
+from halo_forge.types.overlay import Overlay
 
 if TYPE_CHECKING:
     from halo_forge.sandbox.workspace import Workspace
@@ -35,7 +36,9 @@ class Workspaces(Protocol):
     def describe(self, problem: Problem) -> str:
         """What an agent is told about the problem."""
 
-    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> AbstractContextManager[Shell]:
+    def open(
+        self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float, overlay: Overlay | None = None
+    ) -> AbstractContextManager[Shell]:
         """A new workspace, in which each command gets `cpu_s` CPU seconds. A problem may override `path`."""
 
 
@@ -51,6 +54,6 @@ class LocalWorkspaces(Workspaces, Protocol):
     """Workspaces in this process."""
 
     def open(
-        self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float
+        self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float, overlay: Overlay | None = None
     ) -> AbstractContextManager[LocalShell]:
         """See `Workspaces.open`."""

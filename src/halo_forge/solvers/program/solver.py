@@ -31,6 +31,7 @@ from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Answer, Execution, FinishReason, KilledBy, Problem, Sample, SampleForm
 from halo_forge.types.episode import Ending, Episode, EpisodeProgress
+from halo_forge.types.overlay import Overlay
 
 _log = logging.getLogger(__name__)
 
@@ -89,7 +90,15 @@ class ProgramSolver:
         # Steps are stored only for live viewers. A program can't be resumed, so an unfinished episode starts again.
         with contextlib.closing(StepLog(session.store.files.steps, is_finished=lambda key: True)) as log:
             player = _Player(
-                launcher, rules, engine.settings, workspaces, log, side_offset, session.on_episode, self.instruction
+                launcher,
+                rules,
+                engine.settings,
+                workspaces,
+                log,
+                side_offset,
+                session.on_episode,
+                self.instruction,
+                self.agent.overlay,
             )
             yield session.episodes(engine, within_limit(player.play, spending_of(engine), player.stop), player.stop)
 
@@ -130,6 +139,7 @@ class _Player:
     side_offset: int  # added to the lane (cache slot) of a request outside the main conversation
     on_progress: Callable[[EpisodeProgress], None]
     instruction: Callable[[Problem], str]
+    overlay: Overlay | None
     stop: threading.Event = field(default_factory=threading.Event)  # once it is set, the programs are stopped
     _logged_warnings: set[str] = field(default_factory=set)
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -153,7 +163,7 @@ class _Player:
         controller = EpisodeController(self.rules, ask_model, task, record, self.stop)
         record(controller.transcript)
         try:
-            with self.workspaces.open(problem, WORKSPACE, {}, _UNUSED_COMMAND_CPU_S) as shell:
+            with self.workspaces.open(problem, WORKSPACE, {}, _UNUSED_COMMAND_CPU_S, self.overlay) as shell:
                 # A program keeps this much of the context free, so the room for thinking is left out.
                 max_tokens = self.settings.of(problem).limit.without_room
                 execution = self.launcher.run(shell.workspace, task, max_tokens, controller)

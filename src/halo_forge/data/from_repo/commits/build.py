@@ -214,7 +214,9 @@ class TaskSetBuilder:
         try:
             while True:
                 busy = [future for future in running if not future.done()]
-                while self.waiting and len(busy) < 2 * spec.worker_count and len(running) + len(folder.problems) < limit:
+                while (
+                    self.waiting and len(busy) < 2 * spec.worker_count and len(running) + len(folder.problems) < limit
+                ):
                     stop_if_cancelled(cancel)
                     draft = self._draft(self.waiting.popleft())
                     if isinstance(draft, LeftOut):
