@@ -48,6 +48,7 @@ _COMMANDS = {
         "suite": Command("benchmark.SuiteOptions", "suite:measure_suite"),
         "checkpoints": Command("benchmark.CheckpointsOptions", "suite:measure_folder", parts=_TRAINING),
         "full": Command("training.FullOptions", "training:run_raft", parts=_TRAINING),
+        "update": Command("benchmark.UpdateOptions", "benchmark:update_results"),
         "merge": Command("benchmark.MergeOptions", "benchmark:merge_results"),
         "compare": Command("benchmark.CompareOptions", "compare:compare_results", needs_linux=False, is_native=True),
         "decide": Command("benchmark.DecideOptions", "decide:decide_between"),

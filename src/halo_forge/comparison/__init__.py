@@ -4,6 +4,7 @@
 `power` says what they can detect, and `build` combines them in a `Comparison`. `gate` has the rules of ``--require``,
 and `margin` its interval. `grid` arranges results from several benchmarks in a `board` (leaderboard). `ranking`
 orders the models, `odd_runs` leaves out what does not fit, and `resources` compares scores with costs.
+`effort` tests the tokens, steps and cost of agents.
 A "gap" is one problem's difference in score. Nothing here prints or writes.
 
 Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.

@@ -17,6 +17,7 @@ from typing import TypeVar
 from halo_forge._util.text import natural_sort_key
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.cut_answers import extremes
+from halo_forge.comparison.effort import with_effort
 from halo_forge.comparison.failed_by_all import failed_by_all, failed_by_all_note
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.lost_samples import asked_problems, lost_clause, lost_extremes
@@ -76,7 +77,7 @@ def build_comparison(
         ks=tuple(ks),
         baseline=baseline,
         rows=rows,
-        pairs=_tested_pairs(results, baseline, ids, ks[0], best),
+        pairs=with_effort(_tested_pairs(results, baseline, ids, ks[0], best), results, baseline, ids),
         categories=categories,
         remarks=(*remarks(results), *failed_by_all_note(failed), *notes),
         failed_by_all=failed,

@@ -140,7 +140,7 @@ def _edit_differences(results: Sequence[Result]) -> list[str]:
         lines = {
             path: ", ".join(own.get(task, ["none"])) for path, own in edits.items() if task in own or path in with_task
         }
-        advice = f"; repeat the command of each run with the same {EDITS_FILE}"
+        advice = f"; benchmark update applies the current {EDITS_FILE} to all"
         if with_task and (difference := list(_if_different(f"different edits of {quote_path(task)}", lines, advice))):
             return difference
     return []

@@ -76,6 +76,27 @@ class Change:
     b_samples: int
 
 
+@dataclass(frozen=True, slots=True)
+class EffortChange:
+    """How much more of a `measure`, a field of `halo_forge.results.schema.Effort`, one agent needs than another.
+
+    Attributes:
+        change: of the mean per episode; -0.18 is 18% less.
+        low, high: its 95% interval, which excludes 0 only if it is distinguishable; ``None`` with too few problems.
+        p_holm: corrected for all measures of all pairs with the baseline.
+    """
+
+    measure: str
+    change: float
+    low: float | None
+    high: float | None
+    p_holm: float
+
+    @property
+    def distinguishable(self) -> bool:
+        return self.p_holm <= ALPHA
+
+
 @loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Pair:
@@ -98,6 +119,7 @@ class Pair:
         depends_on_cut: whether the verdict would be another one if the cut answers of a or of b had passed. The results
             are then not distinguishable, and the interval covers those cases.
         depends_on_lost: the same for the samples without a verdict, and the lost trials of another tool's run.
+        effort: the tests of tokens, steps and cost, for two agents of which b is the baseline.
     """
 
     a: str
@@ -125,6 +147,7 @@ class Pair:
     groups: int | None = None
     depends_on_cut: bool = False
     depends_on_lost: bool = False
+    effort: tuple[EffortChange, ...] = ()
 
     @property
     def direction(self) -> Direction | None:

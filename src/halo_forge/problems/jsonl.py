@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from itertools import filterfalse, islice
 from pathlib import Path, PurePosixPath
@@ -56,7 +56,7 @@ from halo_forge.problems.projects.commits import CommitRecord, with_commit
 from halo_forge.problems.projects.keys import ProjectRecord, load_tree, read_project
 from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
 from halo_forge.problems.projects.objects import objects_of
-from halo_forge.problems.references import stored_work
+from halo_forge.problems.references import new_test_sources, stored_work
 from halo_forge.problems.spill import size_of_tests
 from halo_forge.solvers.naming import hint_for
 from halo_forge.types import (
@@ -442,6 +442,7 @@ class StoredProblem:
         original: the function as its repository has it, for a problem that was made from one.
         reference, reference_files: the reference solution as a patch or a program, and the files that it changes.
         tests_to_fix: the tests that fail before the change, for SWE-bench and commits. The others pass then.
+        test_sources: the tests that a commit adds or changes, by the name of their definition.
     """
 
     id: str
@@ -456,6 +457,7 @@ class StoredProblem:
     reference: str | None = None
     reference_files: tuple[str, ...] = ()
     tests_to_fix: tuple[str, ...] = ()
+    test_sources: dict[str, str] = field(default_factory=dict)
 
 
 def to_stored(problem: Problem) -> JSONObject:
@@ -481,6 +483,7 @@ def _stored_line(problem: Problem) -> JSONObject:
         "reference": _truncate_optional(work.reference),
         "reference_files": list(work.reference_files or ()),
         "tests_to_fix": list(work.tests_to_fix),
+        "test_sources": {name: truncate(source) for name, source in new_test_sources(problem).items()} or None,
     }
     return {name: value for name, value in fields.items() if value not in (None, [], 0)}
 

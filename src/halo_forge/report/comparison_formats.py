@@ -12,7 +12,7 @@ from dataclasses import asdict
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard
-from halo_forge.comparison.types import Comparison, Pair, Place, Row
+from halo_forge.comparison.types import Comparison, EffortChange, Pair, Place, Row
 from halo_forge.report.comparison_text import sentence, verdict
 from halo_forge.report.escaping import for_csv
 from halo_forge.report.gate_text import gate_sentence
@@ -154,7 +154,13 @@ def _pair(pair: Pair, tested_pairs: int) -> JSONObject:
         "equal": pair.equal,
         "solved_by_a_only": [asdict(change) for change in pair.gained],
         "solved_by_b_only": [asdict(change) for change in pair.lost],
+        **({"effort": {change.measure: _effort(change) for change in pair.effort}} if pair.effort else {}),
     }
+
+
+def _effort(change: EffortChange) -> JSONObject:
+    verdict = {"p_holm": change.p_holm, "distinguishable": change.distinguishable}
+    return {"change": change.change, "interval": _bounds(change.low, change.high), **verdict}
 
 
 def _rate(estimate: Estimate) -> JSONObject:

@@ -36,7 +36,7 @@ from halo_forge.report.cut_text import with_whole_commands
 from halo_forge.report.gate_text import WORST_FIRST, gate_lines
 from halo_forge.report.leaderboard_text import legend, score_tables
 from halo_forge.report.numbers import format_points
-from halo_forge.report.ranking_summary import ScoreLine, compared_lines, practical_choice, scope, score_lines
+from halo_forge.report.ranking_summary import ScoreLine, compared_lines, practical_lines, scope, score_lines
 from halo_forge.report.ranking_text import shows_differences
 from halo_forge.report.resource_text import (
     differs_clearly,
@@ -98,8 +98,7 @@ def render_leaderboard(board: Leaderboard, console: Console) -> RenderableType:
 
 def _heading(compared: Comparison | Leaderboard) -> Iterator[RenderableType]:
     yield with_whole_commands(compared.headline, "bold")
-    if choice := practical_choice(compared):
-        yield Text(choice)
+    yield from map(Text, practical_lines(compared))
     if compared.ranking and (isinstance(compared, Leaderboard) or not shows_differences(compared)):
         yield Text(scope(compared), "dim")
 

@@ -18,6 +18,7 @@ from halo_forge.report.caveat_text import (
     named_caveat_lines,
 )
 from halo_forge.report.comparison_text import OWN_SCORE, UNKNOWN, Cell, comparison_table
+from halo_forge.report.effort_text import effort_sentences
 from halo_forge.report.leaderboard_text import open_verdicts, score_tables
 from halo_forge.report.ranking_text import group_of, is_in_rank_order, leaders, shows_differences, shows_ranks
 from halo_forge.report.resource_text import amount_cell, differs_clearly, format_amount, main_trade_offs
@@ -83,6 +84,13 @@ def score_lines(compared: Comparison | Leaderboard) -> list[ScoreLine]:
             )
         )
     return lines
+
+
+def practical_lines(compared: Comparison | Leaderboard) -> list[str]:
+    """What follows the headline: the tests of the agents' effort, and the `practical_choice` unless they settle it."""
+    tests = list(effort_sentences(compared))
+    choice = "" if tests and len(compared.models) == 2 else practical_choice(compared)
+    return [*filter(None, [choice]), *tests]
 
 
 def practical_choice(compared: Comparison | Leaderboard) -> str:

@@ -11,7 +11,7 @@ from halo_forge.report.comparison_text import OWN_SCORE, Table, against_baseline
 from halo_forge.report.escaping import for_latex, for_markdown, printable
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.leaderboard_text import legend, score_tables
-from halo_forge.report.ranking_summary import compared_lines, practical_choice
+from halo_forge.report.ranking_summary import compared_lines, practical_lines
 from halo_forge.report.resource_text import resource_cells, resource_legend, resource_table
 
 _GATE_MARKS = {GateOutcome.PASSED: "✅", GateOutcome.FAILED: "❌", GateOutcome.UNDECIDED: "❔"}
@@ -70,7 +70,7 @@ def _verdict_lines(compared: Comparison | Leaderboard) -> list[str]:
     if compared.gate is not None:
         return []
     differences = against_baseline(compared) if isinstance(compared, Comparison) else []
-    return [compared.headline, *filter(None, [practical_choice(compared)]), *(line for _, line in differences)]
+    return [compared.headline, *practical_lines(compared), *(line for _, line in differences)]
 
 
 def _warnings_and_notes(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> Iterator[str]:

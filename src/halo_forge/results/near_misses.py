@@ -18,6 +18,7 @@ from halo_forge.results.failure_facts import failed_tests, failure_messages
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import is_running
 from halo_forge.store.following import StoreFollower
+from halo_forge.tasks.project.own_tests import is_defined_as
 from halo_forge.types import Verdict
 from halo_forge.verifiers.frameworks.messages import MAX_NAMED
 
@@ -31,21 +32,28 @@ class NearMiss:
     Attributes:
         messages: the test runner's message for the best patch, by the name of each test that no patch passed.
         failed, total: how many tests the best patch failed, and of how many.
+        fixed, broken: how many it made pass, and made fail; ``None`` unless its verdict names all its failures.
     """
 
     task: StoredProblem
     messages: dict[str, str]
     failed: int
     total: int
+    fixed: int | None = None
+    broken: int | None = None
 
     @property
     def can_drop_all(self) -> bool:
         """Whether another test fails without the fix. Runs up to 1.5 don't store that, so it is checked later."""
         return not self.task.tests_to_fix or not self.messages.keys() >= set(self.task.tests_to_fix)
 
+    def source_of(self, test: str) -> str | None:
+        """The definition of a test, if the commit has added or changed it."""
+        return next((source for name, source in self.task.test_sources.items() if is_defined_as(test, name)), None)
+
 
 def near_misses(results: Sequence[Result]) -> list[NearMiss]:
-    """The near misses of one or more results. Those in which a patch has fixed other tests come first."""
+    """The near misses of one or more results. The nearest come first: most was fixed, and least broken."""
     if any(map(is_running, results)):  # the viewer would read all episodes again for each refresh
         return []
     counts = [result.problems or {} for result in results]
@@ -64,17 +72,32 @@ def near_misses(results: Sequence[Result]) -> list[NearMiss]:
                     verdicts[judged.sample.problem_id].append(judged.verdict)
 
     misses = filter(None, (_near_miss(tasks[name], each) for name, each in verdicts.items()))
-    return sorted(misses, key=lambda miss: (not miss.can_drop_all, miss.failed, miss.task.id))
+    return sorted(misses, key=_distance)
+
+
+def _distance(miss: NearMiss) -> tuple[float, int, int, str]:
+    fixed_share = (miss.fixed or 0) / max(1, len(miss.task.tests_to_fix))
+    return -fixed_share, miss.broken or 0, miss.failed, miss.task.id
 
 
 def _near_miss(task: StoredProblem, verdicts: Sequence[Verdict]) -> NearMiss | None:
-    best = min(verdicts, key=_count_failed)
+    to_fix = set(task.tests_to_fix)
+    # A patch that changes nothing breaks nothing either, so one that has fixed a test comes before it.
+    best = min(verdicts, key=lambda verdict: (not _count_fixed(verdict, to_fix), _count_failed(verdict)))
     # A verdict that does not name all its failures can't show that a test has passed.
     complete = [names for verdict in verdicts if len(names := failed_tests(verdict)) == _count_failed(verdict)]
     messages = {name: text for name, text in failure_messages(best).items() if all(name in names for names in complete)}
 
     failed, total = _count_failed(best), best.tests_total or 0
-    return NearMiss(task, messages, failed, total) if messages and failed <= max(MAX_NAMED, total / 2) else None
+    if not messages or failed > max(MAX_NAMED, total / 2):
+        return None
+    fixed = _count_fixed(best, to_fix)
+    return NearMiss(task, messages, failed, total, fixed, None if fixed is None else failed - (len(to_fix) - fixed))
+
+
+def _count_fixed(verdict: Verdict, to_fix: set[str]) -> int | None:
+    names = failed_tests(verdict)
+    return len(to_fix.difference(names)) if to_fix and len(names) == _count_failed(verdict) else None
 
 
 def _count_failed(verdict: Verdict) -> int:

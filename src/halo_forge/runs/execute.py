@@ -10,8 +10,17 @@ import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
+from pathlib import Path
 
-from halo_forge.errors import HOW_TO_RESUME, NeedsNewRun, PhaseFailed, PhaseNeedsNewRun, pluralise, stop_if_cancelled
+from halo_forge.errors import (
+    HOW_TO_RESUME,
+    ModelError,
+    NeedsNewRun,
+    PhaseFailed,
+    PhaseNeedsNewRun,
+    pluralise,
+    stop_if_cancelled,
+)
 from halo_forge.problems.task_edits import dropped_tasks
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
@@ -32,8 +41,9 @@ from halo_forge.runs.outputs import declare_named_output
 from halo_forge.runs.publish import deliver, mark_unfinished, publish
 from halo_forge.runs.spec import PhaseSpec, RunSpec
 from halo_forge.runs.tries import add_tries
+from halo_forge.runs.updating import UpdateSpec, UpdateWork, needs_no_server
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
-from halo_forge.store import RunStore, Scope
+from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.heartbeat import beating
 from halo_forge.store.identity import earlier_times
 from halo_forge.store.lines import intact_lines
@@ -85,11 +95,23 @@ def _remaining_work(
             yield scoring
         return
 
+    if isinstance(spec, UpdateSpec):
+        with open_judging(chosen.problems, spec, listener, cancel) as judging:
+            yield UpdateWork.of(spec, RunFiles.of(Path(str(spec.output))), judging)
+        return
+
     request = ModelRequest.of(spec, chosen, listener)
-    with (
-        open_judging(chosen.problems, spec, listener, cancel) as judging,
-        open_model(request, listener, cancel) as model,
-    ):
+    with open_judging(chosen.problems, spec, listener, cancel) as judging, ExitStack() as stack:
+        try:
+            model = stack.enter_context(open_model(request, listener, cancel))
+        except ModelError as error:
+            if not needs_no_server(request):
+                raise
+            request.check(judging)
+            listener(Note.warning(f"only the stored answers are judged, because the model can't be used: {error}"))
+            yield UpdateWork.of(spec, request.files, judging)
+            return
+
         work = ModelWork.of(model, judging, listener, cancel, quotas)
         is_new = spec.fresh or not work.resumption.stored
         with checking_references(judging, listener) if is_new and not isinstance(spec, PhaseSpec) else nullcontext():

@@ -25,7 +25,7 @@ from halo_forge.runs.judging import Judging
 from halo_forge.runs.learned import learned_caveats
 from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.opened_model import OpenedModel
-from halo_forge.runs.outputs import Outputs, to_human_eval
+from halo_forge.runs.outputs import Outputs, human_eval_lines
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.resume import Resumption, stored_source
 from halo_forge.runs.reuse import ModelChanges
@@ -153,12 +153,7 @@ class ModelWork(RunWork):
         return with_unjudgeable(judged, self.problems.problems, self.model.request.spec.samples_each)
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
-        lines: dict[str, dict[int, JSONObject]] = {problem.id: {} for problem in self.problems.problems}
-        for judged in self.judgeable.of(store.read_judged()):  # the store has them in the order of their verdicts
-            sample = judged.sample
-            lines[sample.problem_id][sample.index] = {sample.form.value: sample.text, **to_human_eval(judged.verdict)}
-        for problem_id, by_index in lines.items():
-            yield from ({"task_id": problem_id, **by_index[index]} for index in sorted(by_index))
+        return human_eval_lines(self.problems.problems, self.judgeable.of(store.read_judged()))
 
 
 def _reject_unfit_agent(model: OpenedModel, judging: Judging) -> None:

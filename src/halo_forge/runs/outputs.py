@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -17,7 +17,7 @@ from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.results.common_failure import first_reason
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instance_ids, official_folder
 from halo_forge.runs.spec import RunSpec
-from halo_forge.store import RunFiles
+from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, is_special_file, store_errors
 from halo_forge.store.lines import decode_line, intact_lines, read_lines
 from halo_forge.store.ownership import Output, beside, declare, document_with, head_matches, lines_with, read_document
@@ -211,6 +211,16 @@ def _has_our_verdicts(file: Path) -> bool:
     """Other harnesses write the same keys, but word a failure differently."""
     lines = (decode_line(raw) for raw in read_lines(file) if raw.strip())
     return all("passed" in line and _OUR_VERDICT.match(line["result"]) for line in lines)
+
+
+def human_eval_lines(problems: Iterable[Problem], samples: Iterable[JudgedSample]) -> Iterator[JSONObject]:
+    """The lines of ``--results-jsonl`` for a model's samples, in the order of the problems."""
+    lines: dict[str, dict[int, JSONObject]] = {problem.id: {} for problem in problems}
+    for judged in samples:  # the store has them in the order of their verdicts
+        sample = judged.sample
+        lines[sample.problem_id][sample.index] = {sample.form.value: sample.text, **to_human_eval(judged.verdict)}
+    for problem_id, by_index in lines.items():
+        yield from ({"task_id": problem_id, **by_index[index]} for index in sorted(by_index))
 
 
 def to_human_eval(verdict: Verdict) -> JSONObject:

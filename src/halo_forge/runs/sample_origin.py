@@ -15,7 +15,7 @@ from halo_forge.types import Caveat, JSONObject
 
 _SAMPLES_OF_RUN = re.compile(r"(?P<run>.*)\.samples\.jsonl(?P<backup>(\.old-\d+)?)(\.gz)?")
 _RESULT_SUFFIXES = (".pending.jsonl", ".json", "")  # the latest first; a result such as v1.5 has no .json
-_ABOUT_MODEL = ("learned", "adapter_unused", "weights_changed")  # the kinds of caveat that the samples do not show
+ABOUT_MODEL = ("learned", "adapter_unused", "weights_changed")  # the kinds of caveat that the samples do not show
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ def origin_of(samples: str) -> SampleOrigin:
 
 
 def _caveats_about_model(result: JSONObject) -> tuple[Caveat, ...]:
-    kept = (caveat for caveat in as_objects(result.get("caveats")) if caveat.get("kind") in _ABOUT_MODEL)
+    kept = (caveat for caveat in as_objects(result.get("caveats")) if caveat.get("kind") in ABOUT_MODEL)
     return tuple(
         Caveat(one["kind"], str(one.get("what")), one.get("advice") or "", one.get("problems")) for one in kept
     )

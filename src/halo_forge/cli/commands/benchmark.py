@@ -182,6 +182,34 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     )
 
 
+class UpdateOptions(JudgingOptions):
+    """Apply edits of tasks to stored results, without a model.
+
+    After a change of task-edits.txt, the stored patches of the edited tasks are judged again, and each result is
+    rewritten in its place. The options for judging are those of each run, unless you give others.
+
+    \b
+    Examples:
+      halo-forge benchmark update results/a.json results/b.json
+      halo-forge benchmark update results/ --rejudge --time-limit 10
+
+    Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 samples need the model or could
+    not be judged, 130 stopped.
+    """
+
+    COMMON = ("prompts", "rejudge")
+
+    context: typer.Context  # for `typed_options`
+    results: options.Results
+    prompts: Annotated[
+        str | None,
+        options.set_option(
+            "--prompts", "-p", help="Where the problems are now.", show_default="where each run had them"
+        ),
+    ] = None
+    rejudge: options.Rejudge = False
+
+
 class MergeOptions(Options):
     """Join the results of all shards into one.
 

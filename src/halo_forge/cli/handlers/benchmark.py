@@ -1,18 +1,21 @@
-"""Implements `benchmark run`, `score` and `merge`: builds a spec from the options, and prints the run's events."""
+"""Implements `benchmark run`, `score`, `update` and `merge`: builds a spec, and prints the run's events."""
 
 from __future__ import annotations
 
 import json
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
-from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions
+from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions, UpdateOptions
 from halo_forge.cli.handlers.hardware import explain_missing_figures
+from halo_forge.cli.printing import advising_update
 from halo_forge.cli.terminal import (
     as_suite_command,
     changed_command,
     err,
+    note,
     out,
     print_plan,
     stoppable,
@@ -20,17 +23,20 @@ from halo_forge.cli.terminal import (
     with_progress,
 )
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
-from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently
+from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently, ResultFileError, quote_path
 from halo_forge.host import program
 from halo_forge.models.cards import check_launcher
+from halo_forge.report.numbers import NO_ESTIMATE, format_percent
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import next_steps, render
+from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_folder
 from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.execute import execute
-from halo_forge.runs.experiments.suite_file import read_suite
+from halo_forge.runs.experiments.suite_file import read_suite, within
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.updating import update_spec
 from halo_forge.store import RunFiles
 from halo_forge.types.events import Note
 
@@ -44,7 +50,8 @@ def run_benchmark(options: RunOptions) -> int:
     if spec.shard is None and spec.cluster is None:  # those are meant for several tasks
         check_launcher(spec.gpus, Display(err()), trains=False)
     try:
-        return _execute(spec, options)
+        with advising_update(spec.output or "results", rejudges=spec.rejudge):
+            return _execute(spec, options)
     except JudgedDifferently as error:
         raise JudgedDifferently(f"{error}: {changed_command({})} --rejudge") from None
 
@@ -58,6 +65,27 @@ def _warn_of_repeats(options: RunOptions) -> None:
 
 def score_samples(options: ScoreOptions) -> int:
     return _execute(RunSpec(**given_options(options, RunSpec.model_fields)), options)
+
+
+def update_results(options: UpdateOptions) -> int:
+    settings = typed_options(given_options(options, RunSpec.model_fields), options.context)
+    loaded = load_results(options.results)
+    for line in loaded.notes:
+        note(f"note: {line}")
+    if not loaded.results:
+        raise ResultFileError("no result to update; name a result file, or a folder of them")
+
+    status = 0
+    with ExitStack() as stack:
+        specs = [stack.enter_context(update_spec(result, settings)) for result in loaded.results]  # refuse early
+        for before, spec in zip(loaded.results, specs, strict=True):
+            with stoppable() as cancel, Display(err(), lambda result: None) as display, within(quote_path(before.path)):
+                after = execute(spec, display, cancel)
+            old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
+            rest = ", and not complete" if after.is_partial else ""
+            out().print(f"{quote_path(after.path)}: pass@1 was {old}, and is {new}{rest}", soft_wrap=True)
+            status = status or _exit_status(after)
+    return status
 
 
 def merge_results(options: MergeOptions) -> int:

@@ -7,7 +7,7 @@ from pathlib import Path
 from halo_forge.cli import discard_output
 from halo_forge.cli.commands.benchmark import CompareOptions
 from halo_forge.cli.handlers.report import files_of, render_reports, write_reports
-from halo_forge.cli.printing import as_text, note_baseline, note_sampled_gain, print_comparison
+from halo_forge.cli.printing import as_text, note_baseline, note_newer_edits, note_sampled_gain, print_comparison
 from halo_forge.cli.terminal import note
 from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError
@@ -25,6 +25,7 @@ def compare_results(options: CompareOptions) -> int:
     results, notes = gather(options.results, is_gate=rule is not None)
     for line in notes:
         note(f"note: {line}")
+    note_newer_edits(results)  # first, because results with different edits are refused
     output = _comparison_output(options.output)
     page, folder = page_output(options.html), validate_figures_folder(options.figures)
     comparison = tabulate(

@@ -8,7 +8,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import OutputFormat, ReportOptions
-from halo_forge.cli.printing import note_baseline, print_comparison, print_problem, print_result
+from halo_forge.cli.printing import note_baseline, note_newer_edits, print_comparison, print_problem, print_result
 from halo_forge.cli.terminal import note, out
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import ResultFileError, UserError, option_of, pluralise, quote_path
@@ -44,6 +44,7 @@ def report_results(options: ReportOptions) -> None:
     _check_options(options)
     output_format = _output_format(options)
     results, overview = _load_results(options.results, is_table=output_format == "table")
+    note_newer_edits(results)
     page, folder = page_output(options.html), validate_figures_folder(options.figures)
     ks = None if options.k is None else parse_ks(options.k)
 

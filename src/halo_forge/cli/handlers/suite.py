@@ -6,7 +6,7 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import CheckpointsOptions, SuiteOptions
-from halo_forge.cli.printing import note_sampled_gain, print_comparison
+from halo_forge.cli.printing import advising_update, note_sampled_gain, print_comparison
 from halo_forge.cli.terminal import err, out, print_plan, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
 from halo_forge.errors import UserError, option_of
@@ -29,7 +29,8 @@ def measure_suite(options: SuiteOptions) -> int:
     )
     if options.dry_run:
         return print_plan(with_progress(plan_suite, suite), as_json=options.as_json)
-    suite_result = with_progress(run_suite, suite)
+    with advising_update(suite.folder, rejudges=suite.rejudge):
+        suite_result = with_progress(run_suite, suite)
     print_comparison(suite_result.table, "json" if options.as_json else "table")
     console = err() if options.as_json else out()
     console.print(f"results  {suite.folder}", soft_wrap=True)

@@ -42,7 +42,7 @@ from halo_forge.report.ranking_summary import (
     HOW_TESTED,
     ScoreLine,
     compared_lines,
-    practical_choice,
+    practical_lines,
     score_lines,
 )
 from halo_forge.report.ranking_text import shows_ranks
@@ -78,7 +78,7 @@ class Content:
 
     Attributes:
         evidence: the interval and the test behind the headline.
-        choice: the sentence that names the cheapest and the fastest of the leaders.
+        choices: the sentences on what the models cost.
         scores, score_titles: the lines with bars, and the titles of their names and their scores.
         summary: the full table, which is folded below the bars.
         method: how the ranking was tested. A page that has it folds its notes.
@@ -100,7 +100,7 @@ class Content:
     sections: Sequence[Section] = ()
     settings: Sequence[tuple[str, Sequence[str], bool]] = ()
     evidence: str = ""
-    choice: str = ""
+    choices: Sequence[str] = ()
     scores: Sequence[ScoreLine] = ()
     score_titles: tuple[str, str] = ("measure", "rate")
     method: str = ""
@@ -181,7 +181,7 @@ def with_scores(content: Content, compared: Comparison | Leaderboard) -> Content
     ]
     content = replace(
         content,
-        choice=practical_choice(compared),
+        choices=practical_lines(compared),
         scores=lines if any(line.score.rate for line in lines) else (),
         score_titles=("model", score_title(compared)),
         sections=[*trade_off_sections(compared), *content.sections],

@@ -170,7 +170,10 @@ def review_section(results: Sequence[Result]) -> Section | None:
     body: list[Markup] = []
     for miss in review.misses:
         left = element("div", block("Prompt", miss.task.prompt), *(block(*edit) for edit in review.edits(miss)))
-        right = element("div", *(block(test, message) for test, message in miss.messages.items()))
+        tests = (*miss.messages.items(), *review.sources(miss, list(miss.messages)))
+        right = element("div", *(block(label, text) for label, text in tests))
         content = element("summary", review.heading(miss)), element("div", left, right, class_="columns")
         body.append(element("details", *content, **({} if body else {"open": ""})))
-    return Section("near-misses", "Near misses", note=review.advice, body=body) if body else None
+    return (
+        Section("near-misses", "Tasks to review", note=f"{review.title}. {review.advice}", body=body) if body else None
+    )

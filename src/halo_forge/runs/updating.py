@@ -1,0 +1,153 @@
+"""Judges a run's stored answers again without its model or its agent program, as after an edit of its tasks.
+
+The result keeps the stored description of the model, so it is never taken for that of another one.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from typing import Any
+
+from halo_forge._util.privacy import with_home
+from halo_forge.errors import ResultFileError, pluralise, quote_path
+from halo_forge.host import local_path
+from halo_forge.problems.loaders import refuse_stored_loader
+from halo_forge.results import load_results
+from halo_forge.results.companion_files import files_of_result
+from halo_forge.results.newer_edits import tasks_of
+from halo_forge.results.schema import Result
+from halo_forge.runs.digests import prompt_digest
+from halo_forge.runs.identity import stored_settings
+from halo_forge.runs.inputs import id_file
+from halo_forge.runs.judging import Judging, RemainingWork, judge_all
+from halo_forge.runs.model_request import ModelRequest
+from halo_forge.runs.outputs import Outputs, human_eval_lines
+from halo_forge.runs.pipeline import with_unjudgeable
+from halo_forge.runs.resume import Resumption
+from halo_forge.runs.sample_origin import ABOUT_MODEL
+from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.work import RunWork, Session, WorkDone
+from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
+from halo_forge.store.identity import started_run
+from halo_forge.store.record import ModelRecord
+from halo_forge.store.resume import peek
+from halo_forge.store.shelf import progress_after_edits
+from halo_forge.types import JSONObject, SampleKeys
+from halo_forge.types.events import Note
+from halo_forge.verifiers.config import read_record
+
+
+class UpdateSpec(RunSpec, frozen=True):
+    """The judging of the run whose result is at ``output``. Its settings of the model are not used."""
+
+
+@contextmanager
+def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSpec]:
+    """The spec that repeats the judging of `result`, apart from the user's `options`."""
+    run, stored, path = result.run_record, started_run(files_of_result(result)), quote_path(result.path)
+    if not stored or not files_of_result(result).samples.exists():
+        raise ResultFileError(f"{path} has no stored run beside it; copy all files of the run")
+    if result.max_tries > 1 or run.looks or run.part_of:
+        raise ResultFileError(f"the verdicts of {path} decide what its model is asked next; repeat its command")
+    if "prompts" not in options:
+        if run.prompts is None:
+            raise ResultFileError(f"{path} does not say where its problems are; add --prompts")
+        refuse_stored_loader(run.prompts)
+
+    judge = read_record(stored.to_json())
+    limits = judge.pop("limits")
+    settings = {
+        **judge,
+        "time_limit": limits["cpu_s"],
+        "memory_limit": limits["memory_mb"],
+        "protocol": run.protocol.name,
+        "prompts": local_path(with_home(run.prompts or "")),
+        "key": run.key,
+        "samples": run.samples or max(run.k or (1,)),
+        "metrics": list(result.metrics),
+    }
+    with id_file(tasks_of(result)) as only:
+        spec = UpdateSpec(**settings | dict(options), model="stored", only=only, output=files_of_result(result).result)
+        yield spec.model_copy(update={"k": run.k})  # the default has values of k that the samples don't allow
+
+
+def needs_no_server(request: ModelRequest) -> bool:
+    """Whether the request judges the stored answers of a server's model again, so that the server may be gone."""
+    spec, address = request.spec, request.source.address
+    if type(spec) is not RunSpec or address is None or spec.fresh or spec.retry_refused or spec.max_tries > 1:
+        return False
+    if not (os.path.exists(request.output) and request.stored_run()):
+        return False
+
+    run = _result_at(request.files).run_record
+    url, _, model = (run.model.source or "").partition("#")
+    is_same_model = url.startswith(address.base) and address.model in (None, model)
+    return is_same_model and bool(spec.rejudge or request.chosen.problems.edits or run.problems.edits)
+
+
+def _result_at(files: RunFiles) -> Result:
+    return load_results([str(files.result)]).results[0]
+
+
+@dataclass(frozen=True, kw_only=True)
+class UpdateWork(RunWork):
+    """The stored answers that have no verdict under the current tasks. `earlier` is the result to replace."""
+
+    earlier: Result
+
+    @classmethod
+    def of(cls, spec: RunSpec, files: RunFiles, judging: Judging) -> UpdateWork:
+        earlier, stored, problems = _result_at(files), started_run(files), judging.problems
+        run = earlier.run_record
+        # The prompt of an edited task depends on nothing but the task.
+        edited = (p for p in problems.problems if run.agent and p.id in {*problems.edits, *run.problems.edits})
+        asked = {problem.id: prompt_digest(problem, spec.sampling_settings(), is_agent=True) for problem in edited}
+        requested = stored_settings(judging.added_to(stored), problems, asked)
+
+        samples = spec.samples_each if run.is_generated else None
+        scope = Scope({problem.id for problem in problems.problems}, samples)
+        judgeable = Scope({problem.id for problem in problems.problems if problem.fault is None}, samples)
+        if samples is None:  # a file had any number of each problem
+            before, after = peek(files), progress_after_edits(files, stored.problems, requested.problems)
+            wanted = total = scope.count(SampleKeys({*before.judged, *after.judged, *after.waiting}))
+        else:
+            wanted, total = samples * len(scope.problems), samples * len(judgeable.problems)
+
+        return cls(
+            judging=judging,
+            settings=judging.added_to(replace(run, samples=samples)),
+            outputs=Outputs.declared(spec, files.result, problems.problems),
+            resumption=Resumption(files.result, requested, spec, problems),
+            scope=scope,
+            judgeable=judgeable,
+            wanted=wanted,
+            total=total,
+            prices=spec.prices or (None if earlier.cost is None else earlier.cost.prices),
+            earlier=earlier,
+        )
+
+    def description(self, store: RunStore) -> ModelRecord:
+        return self.earlier.run_record.model
+
+    def complete(self, session: Session) -> WorkDone:
+        store, counts = session.store, session.counts
+        backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
+        with session.noting_kept_work(), session.monitor:
+            judge_all(self.judging, store, counts, RemainingWork(backlog, None), session.listener, session.cancel)
+
+        notes = []
+        if missing := self.total - self.judgeable.count(store.judged_keys):
+            what = pluralise(missing, "sample needs", "samples need")
+            notes.append(Note(f"note: {what} the model, as after add-to-prompt; repeat the command that made the run"))
+        caveats = tuple(caveat for caveat in self.earlier.caveats if caveat.kind in ABOUT_MODEL)
+        return WorkDone(self.description(store), caveats=caveats, notes=tuple(notes))
+
+    def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
+        samples = self.scope.samples
+        return judged if samples is None else with_unjudgeable(judged, self.judging.problems.problems, samples)
+
+    def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
+        return human_eval_lines(self.judging.problems.problems, self.judgeable.of(store.read_judged()))
