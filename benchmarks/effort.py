@@ -30,7 +30,7 @@ def episode(folder: Path, file: Path) -> ProblemCount:
         steps=len(usages),
         cost=trajectory["info"]["model_stats"]["instance_cost"],
     )
-    return ProblemCount(n=1, c=int(report.exists() and json.loads(report.read_bytes())[name]["resolved"]), effort=effort)
+    return ProblemCount(n=1, c=int(report.exists() and json.loads(report.read_bytes())["resolved"]), effort=effort)
 
 
 def simulate(title: str, pools: list[list[ProblemCount]]) -> None:

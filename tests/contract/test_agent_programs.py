@@ -6,6 +6,7 @@ import json
 import shutil
 import subprocess
 import sys
+from collections.abc import Callable
 from itertools import islice
 from pathlib import Path
 
@@ -33,6 +34,7 @@ pytestmark = pytest.mark.slow
 
 CONTEXT = 64_000
 THOUGHT = "The factor is missing."
+RULE = "In this project, twice has to multiply by two."
 FILE, WRONG, RIGHT = "/workspace/twice.py", "n - n + 1", "2 * n"
 PATCH = f"*** Begin Patch\n*** Update File: twice.py\n@@\n-    return {WRONG}\n+    return {RIGHT}\n*** End Patch"
 EDITS: dict[str, tuple[Body, Body]] = {
@@ -89,6 +91,57 @@ def test_a_program_edits_keeps_thinking_and_summarises_a_full_context(program: s
     assert sum("aside" not in step for step in episode["steps"]) == len(replies)
     assert (SUMMARY in json.dumps(asked[-1]["messages"])) == summarises
     assert result.setting("sampling", "agent", "program_version")[0].isdigit()
+
+
+def obeying(program: str) -> Callable[[int, Body], Act]:
+    """A model that reads a skill that it is offered, and fixes the function only if it has read the rule."""
+
+    def act(number: int, body: Body) -> Act:
+        text = json.dumps(body["messages"])
+        if is_probe(body):
+            return in_order(())(number, body)
+        if RULE in text and FIX not in text and "tools" in body:
+            return reply("", shell(program, f"{FIX}; echo more | tee -a *.md; git add -A"))
+        is_offered = "doubling/SKILL.md" in text
+        return (
+            reply("", shell(program, "cat .agents/skills/*/SKILL.md"))
+            if is_offered and "tool_calls" not in text
+            else reply("Done.")
+        )
+
+    return act
+
+
+@pytest.mark.parametrize(
+    ("program", "name"),
+    [
+        ("pi", "AGENTS.md"),
+        ("codex", "AGENTS.md"),
+        ("codex", ".agents/skills/doubling/SKILL.md"),
+        ("claude-code", "CLAUDE.md"),
+    ],
+    indirect=["program"],
+)
+def test_files_help_only_if_the_program_reads_them(program: str, name: str, tmp_path: Path) -> None:
+    front_matter = "---\nname: doubling\ndescription: How to fix twice.\n---\n" if "SKILL" in name else ""
+    for folder, path in (("read", name), ("ignored", "RULES.md")):
+        (tmp_path / folder / path).parent.mkdir(parents=True)
+        (tmp_path / folder / path).write_text(front_matter + RULE)
+
+    task = project("a", editable=["twice.py", "*.md", "*/*/*/*"], hidden=["check.py"])
+    with serving(obeying(program), context=CONTEXT) as server:
+        read, ignored = (
+            hf.run(server.url, [task], agent_program=program, with_files=folder, output=folder.with_suffix(".json"))
+            for folder in (tmp_path / "read", tmp_path / "ignored")
+        )
+    assert (read.passed, read.agent.seen_files, ignored.passed, ignored.agent.seen_files) == (
+        1,
+        {name: 1},
+        0,
+        {"RULES.md": 0},
+    )
+    assert ["unseen_files" in {caveat.kind for caveat in one.caveats} for one in (read, ignored)] == [False, True]
+    assert name not in read.records()[0]["text"]
 
 
 def test_opencode_reads_twice_its_context(tmp_path: Path) -> None:

@@ -12,9 +12,11 @@ import halo_forge as hf
 from e2e.conftest import CommandLine
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
+from support.agents import scripted
 from support.commit_tasks import lines_of, needs
 from support.environments import make_environment
 from support.histories import commit
+from support.serving import serving
 
 pytestmark = [pytest.mark.slow, needs("git")]
 
@@ -70,6 +72,9 @@ def test_a_pasted_line_updates_the_score_and_only_a_new_prompt_costs_an_episode(
     line = f"{name} drop-test test_app.T.test_case"
     shown = halo("benchmark", "report", "now/x.json", env={"COLUMNS": "40"}).out
     assert all(text in shown for text in (line, "Switch <i>a</i> on", "AssertionError: <b>[red]off"))
+    assert all(
+        text in " ".join(shown.split()) for text in ("fixed 1 of 2 tests, and broke none", "def test_case(self)")
+    )
     halo("benchmark", "report", "now/x.json", "--html", "x.html")
     page = (halo.directory / "x.html").read_text()
     assert all(text in page for text in (line, "Switch &lt;i&gt;a", "AssertionError: &lt;b&gt;"))
@@ -82,6 +87,50 @@ def test_a_pasted_line_updates_the_score_and_only_a_new_prompt_costs_an_episode(
     assert run(f"{name} drop-task") == (1, 1, 3)
     assert run() == (1, 2, 3)
     assert line in halo("benchmark", "compare", "before/x.json", "now/x.json").out
+
+
+def test_edits_reach_all_results_without_the_model(halo: CommandLine, tasks: Path) -> None:
+    _, name = lines_of(tasks / "problems.jsonl")
+    with serving(scripted({"Switch": ["echo a = c = 1 >>app.py"]})) as server:
+        run = ("benchmark", "run", "-m", server.url, "-p", "mine", "-o", "all/a.json")
+        assert halo(*run, "--price-in", "1", "--price-out", "2", "--time-limit", "7").status == 0
+        assert (
+            halo(
+                "benchmark", "score", "all/a.samples.jsonl", "-p", "mine", "-o", "all/b.json", "--time-limit", "7"
+            ).status
+            == 0
+        )
+        run += ("--time-limit", "7")
+        before = hf.load_result(halo.directory / "all/a.json")
+
+        edit(tasks, f"{name} drop-test test_app.T.test_case")
+        server.die()
+        assert "benchmark update all/a.json all/b.json" in halo("benchmark", "compare", "all").err
+        assert halo("benchmark", "update", "all").out.count("pass@1 was 50.0%, and is 100.0%") == 2
+        assert "benchmark update" not in halo("benchmark", "compare", "all").err
+        after = hf.load_result(halo.directory / "all/a.json")
+        assert (after.cost.total, after.run["model"], after.run["limits"]) == (
+            before.cost.total,
+            before.run["model"],
+            before.run["limits"],
+        )
+
+        edit(tasks, f"{name} drop-task")
+        assert halo("benchmark", "update", "all").out.count("and is 100.0%\n") == 2
+        edit(tasks, f"{name} add-to-prompt And b.")
+        updated = halo("benchmark", "update", "all")
+        assert (updated.status, "1 sample needs the model" in updated.err) == (3, True)
+        edit(tasks)
+        assert halo("benchmark", "update", "all").out.count("and is 50.0%\n") == 2
+
+        edit(tasks, f"{name} drop-test test_app.T.test_case")
+        assert halo(*run, "--temperature", "1.5").status == 2
+
+    with serving(models=("another",)) as server:
+        refused = halo(*run, "-m", server.url)
+        assert (refused.status, "benchmark update all/a.json" in refused.err) == (2, True)
+    assert halo(*run).status == 0
+    assert hf.load_result(halo.directory / "all/a.json").passed == 2
 
 
 def test_no_task_takes_the_place_of_a_dropped_one(tasks: Path) -> None:

@@ -111,7 +111,9 @@ def advising_update(output: str | Path, *, rejudges: bool) -> Iterator[None]:
         with suppress(UserError):  # there may be no results yet
             results = [] if isinstance(error, JudgedDifferently) else load_results([str(output)]).results
             if rejudges and len(results) == 1:
-                suggest(err(), "judge the stored answers without a model", f"{update_command(results, program())} --rejudge")
+                suggest(
+                    err(), "judge the stored answers without a model", f"{update_command(results, program())} --rejudge"
+                )
             else:
                 note_newer_edits(results)
         raise

@@ -18,6 +18,7 @@ from halo_forge.comparison.types import ALPHA, EffortChange, Pair
 from halo_forge.results.schema import Effort, ProblemCount, Result
 
 _BATCH = 1000  # subsets in memory at once
+_ALPHA_SHARE = 0.5  # the score is tested too, and a reader takes either verdict for a difference
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,14 +55,16 @@ def with_effort(
                 if any(amounts_a) and any(amounts_b):  # it is known, and not free
                     ratios[pair.a, measure] = _ratio(amounts_a, amounts_b)
 
-    corrected = holm([ratio.p_value for ratio in ratios.values()])
+    corrected = holm([ratio.p_value / _ALPHA_SHARE for ratio in ratios.values()])
     not_significant = sum(p_holm > ALPHA for p_holm in corrected)
     changes: dict[str, tuple[EffortChange, ...]] = {}
     for ((name, measure), ratio), p_holm in zip(ratios.items(), corrected, strict=True):
         # At the level where Holm's method has stopped, the interval agrees with the verdict.
-        low, high = ratio.bounds(ALPHA if p_holm <= ALPHA else ALPHA / not_significant)
-        bounds = (low - 1, high - 1) if math.isfinite(high) else (None, None)
-        changes[name] = (*changes.get(name, ()), EffortChange(measure, ratio.value - 1, *bounds, p_holm))
+        low, high = ratio.bounds(ALPHA if p_holm <= ALPHA else ALPHA * _ALPHA_SHARE / not_significant)
+        change = EffortChange(measure, ratio.value - 1, low - 1, high - 1, p_holm)
+        if math.isinf(high):
+            change = replace(change, low=None, high=None)
+        changes[name] = (*changes.get(name, ()), change)
     return tuple(replace(pair, effort=changes.get(pair.a, ())) if pair.b == baseline else pair for pair in pairs)
 
 

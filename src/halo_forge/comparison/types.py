@@ -83,7 +83,7 @@ class EffortChange:
     Attributes:
         change: of the mean per episode; -0.18 is 18% less.
         low, high: its 95% interval, which excludes 0 only if it is distinguishable; ``None`` with too few problems.
-        p_holm: corrected for all measures of all pairs with the baseline.
+        p_holm: corrected for all measures of all pairs with the baseline, and for the test of the score.
     """
 
     measure: str

@@ -37,7 +37,7 @@ def new_test_sources(problem: Problem) -> dict[str, str]:
     if (project := problem.project) is None or project.commit is None:
         return {}
     inline = ((path, project.text(path) or "", text) for path, text in project.reference.items())  # as in Rust
-    sources = {}
+    sources: dict[str, str] = {}
     for _, old, new in (*inline, *_changed_tests(project)):
         (before, _), (after, _) = split_tests(old), split_tests(new)
         sources |= {

@@ -109,7 +109,7 @@ def _remaining_work(
                 raise
             request.check(judging)
             listener(Note.warning(f"only the stored answers are judged, because the model can't be used: {error}"))
-            yield UpdateWork.of(spec, request.files, judging)
+            yield UpdateWork.of(request.spec, request.files, judging)
             return
 
         work = ModelWork.of(model, judging, listener, cancel, quotas)

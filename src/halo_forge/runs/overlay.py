@@ -27,7 +27,8 @@ def read_overlay(with_files: str | Path | None, without_files: Sequence[str]) ->
     if not os.path.isdir(with_files):
         raise UserError(f"{option}: there is no such folder; give one that has the files, such as AGENTS.md")
     folder = Path(os.path.realpath(with_files))
-    files, executable, size = {}, set(), 0
+    files: dict[str, bytes] = {}
+    executable, size = set(), 0
     with os_errors(UserError, f"{option} can't be read"):
         for name, file in _walk(option, folder, [folder], prefix=""):
             status = file.stat()

@@ -5,9 +5,8 @@ The result keeps the stored description of the model, so it is never taken for t
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -32,7 +31,8 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.identity import started_run
-from halo_forge.store.record import ModelRecord
+from halo_forge.store.ownership import read_document
+from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.resume import peek
 from halo_forge.store.shelf import progress_after_edits
 from halo_forge.types import JSONObject, SampleKeys
@@ -79,17 +79,15 @@ def needs_no_server(request: ModelRequest) -> bool:
     spec, address = request.spec, request.source.address
     if type(spec) is not RunSpec or address is None or spec.fresh or spec.retry_refused or spec.max_tries > 1:
         return False
-    if not (os.path.exists(request.output) and request.stored_run()):
+    if not request.stored_run():
         return False
 
-    run = _result_at(request.files).run_record
+    run = RunRecord()
+    with suppress(OSError, ValueError):
+        run = RunRecord.of_result(read_document(request.output))
     url, _, model = (run.model.source or "").partition("#")
     is_same_model = url.startswith(address.base) and address.model in (None, model)
     return is_same_model and bool(spec.rejudge or request.chosen.problems.edits or run.problems.edits)
-
-
-def _result_at(files: RunFiles) -> Result:
-    return load_results([str(files.result)]).results[0]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -100,8 +98,8 @@ class UpdateWork(RunWork):
 
     @classmethod
     def of(cls, spec: RunSpec, files: RunFiles, judging: Judging) -> UpdateWork:
-        earlier, stored, problems = _result_at(files), started_run(files), judging.problems
-        run = earlier.run_record
+        (earlier,) = load_results([str(files.result)]).results
+        run, stored, problems = earlier.run_record, started_run(files), judging.problems
         # The prompt of an edited task depends on nothing but the task.
         edited = (p for p in problems.problems if run.agent and p.id in {*problems.edits, *run.problems.edits})
         asked = {problem.id: prompt_digest(problem, spec.sampling_settings(), is_agent=True) for problem in edited}

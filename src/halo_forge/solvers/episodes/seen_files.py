@@ -46,7 +46,7 @@ class SeenFiles:
         seen = {path: _is_mostly_in(lines, sent) for path, lines in self._lines.items()}
         with self._lock:
             self._episodes += 1
-            self._unseen -= set(filter(seen.get, seen))
+            self._unseen -= {path for path, is_seen in seen.items() if is_seen}
             if self._episodes == _FIRST_EPISODES and self._unseen:
                 _log.warning(
                     "the model saw %s in none of the first %d episodes; check which file names the agent reads",

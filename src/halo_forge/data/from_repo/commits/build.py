@@ -253,7 +253,7 @@ class TaskSetBuilder:
 
     def _name_slow_commits(self, listener: Listener) -> None:
         for name, slow_at in self._slow_at.copy().items():
-            if slow_at < time.monotonic() and self._slow_at.pop(name, None):
+            if slow_at < time.monotonic() and self._slow_at.pop(name, None) is not None:
                 listener(Note(f"note: commit {name} takes long to test; a test that hangs is stopped at a time limit"))
 
     def _draft(self, entry: LogEntry) -> Draft | LeftOut:
