@@ -102,12 +102,9 @@ def obeying(program: str) -> Callable[[int, Body], Act]:
             return in_order(())(number, body)
         if RULE in text and FIX not in text and "tools" in body:
             return reply("", shell(program, f"{FIX}; echo more | tee -a *.md; git add -A"))
-        is_offered = "doubling/SKILL.md" in text
-        return (
-            reply("", shell(program, "cat .agents/skills/*/SKILL.md"))
-            if is_offered and "tool_calls" not in text
-            else reply("Done.")
-        )
+        if "doubling/SKILL.md" in text and "tool_calls" not in text:
+            return reply("", shell(program, "cat .agents/skills/*/SKILL.md"))
+        return reply("Done.")
 
     return act
 

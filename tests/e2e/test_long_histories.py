@@ -183,3 +183,17 @@ def test_an_option_that_cannot_work_is_refused(halo: CommandLine, words: tuple[s
     commit(halo.directory / "project", "Start", {"app.sh": ""})
     answer = halo(*MAKE, "--test", "true", *words)
     assert (answer.status, cause in answer.complaint, "secret" in answer.err) == (2, True, False), answer.err
+
+
+@pytest.mark.nightly
+def test_the_fix_of_an_endless_loop_is_named_and_becomes_a_task(halo: CommandLine, repository: Path) -> None:
+    code = "def clean(text):\n    while text.startswith('-'):\n        %s\n    return text\n"
+    commit(repository, "Start", {"app.py": code % "pass"})
+    files = {"app.py": code % "text = text[1:]", "test_app.py": suite(dash="app.clean('-a') == 'a'")}
+    name = commit(repository, "Remove leading dashes without looping forever", files)
+
+    answer = halo(*MAKE, timeout=800)
+    assert f"commit {name} takes long" in answer.err
+    assert lines_of(halo.directory / "mine/problems.jsonl")[name]["repo_commit"]["tests_to_fix"] == [
+        "test_app.T.test_dash"
+    ]

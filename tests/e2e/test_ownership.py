@@ -48,6 +48,7 @@ WRITERS = [
     pytest.param(
         [*SHARDS, "benchmark merge s1.json s2.json -o r --html r.html"], id="merge", marks=pytest.mark.nightly
     ),
+    pytest.param([f"{RUN} -o a", "benchmark update a.json --rejudge"], id="update", marks=pytest.mark.nightly),
     pytest.param([f"{RUN} -o a", f"{RUN} -o b", "benchmark compare a.json b.json -o c --html c.html"], id="compare"),
     pytest.param([f"{RUN} -o a", "benchmark report a.json --figures ."], id="figures", marks=pytest.mark.nightly),
     pytest.param([f"{AGENT} -o a", "benchmark report a.json --atif out --html r.html"], id="report"),

@@ -65,7 +65,7 @@ def test_a_suite_pairs_the_variants_of_a_model(rules: Path, halo: CommandLine) -
     def obey(body: Body) -> str:
         return FIX if RULES in body["messages"][-1]["content"] else "ls"
 
-    (halo.directory / "tasks.jsonl").write_text("".join(json.dumps(project(f"t{n}")) + "\n" for n in range(8)))
+    (halo.directory / "tasks.jsonl").write_text("".join(json.dumps(project(f"t{n}")) + "\n" for n in range(10)))
     done = scripted({"Fix it": []})
     play = scripted({"Fix it": ["cat AGENTS.md", obey, "ls -R"]})
 

@@ -40,7 +40,7 @@ class Review:
     def title(self) -> str:
         title = f"{pluralise(len(self.misses), 'unsolved task')} to review"
         untouched = sum(miss.fixed == 0 for miss in self.misses)
-        return f"{title}; in {untouched}, the best patch fixed no test" if untouched else title
+        return f"{title} ({untouched} with no test fixed)" if untouched else title
 
     @property
     def advice(self) -> str:

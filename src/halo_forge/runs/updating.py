@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from halo_forge._util.privacy import with_home
-from halo_forge.errors import ResultFileError, pluralise, quote_path
+from halo_forge.errors import ResultFileError, UserError, pluralise, quote_path
 from halo_forge.host import local_path
 from halo_forge.problems.loaders import refuse_stored_loader
 from halo_forge.results import load_results
@@ -66,12 +66,12 @@ def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSp
         "protocol": run.protocol.name,
         "prompts": local_path(with_home(run.prompts or "")),
         "key": run.key,
-        "samples": run.samples or max(run.k or (1,)),
-        "metrics": list(result.metrics),
+        "samples": 1,
     }
     with id_file(tasks_of(result)) as only:
         spec = UpdateSpec(**settings | dict(options), model="stored", only=only, output=files_of_result(result).result)
-        yield spec.model_copy(update={"k": run.k})  # the default has values of k that the samples don't allow
+        # These are not validated, because their checks are for sampling.
+        yield spec.model_copy(update={"samples": run.samples, "k": run.k, "metrics": tuple(result.metrics)})
 
 
 def needs_no_server(request: ModelRequest) -> bool:
@@ -100,6 +100,9 @@ class UpdateWork(RunWork):
     def of(cls, spec: RunSpec, files: RunFiles, judging: Judging) -> UpdateWork:
         (earlier,) = load_results([str(files.result)]).results
         run, stored, problems = earlier.run_record, started_run(files), judging.problems
+        if stored.packages and judging.config.python is None:  # right answers would fail without them
+            raise UserError("the run was judged with the packages of an environment; name that with --python")
+
         # The prompt of an edited task depends on nothing but the task.
         edited = (p for p in problems.problems if run.agent and p.id in {*problems.edits, *run.problems.edits})
         asked = {problem.id: prompt_digest(problem, spec.sampling_settings(), is_agent=True) for problem in edited}
@@ -140,7 +143,7 @@ class UpdateWork(RunWork):
         if missing := self.total - self.judgeable.count(store.judged_keys):
             what = pluralise(missing, "sample needs", "samples need")
             notes.append(Note(f"note: {what} the model, as after add-to-prompt; repeat the command that made the run"))
-        caveats = tuple(caveat for caveat in self.earlier.caveats if caveat.kind in ABOUT_MODEL)
+        caveats = tuple(caveat for caveat in self.earlier.caveats if caveat.kind in (*ABOUT_MODEL, "mixed_prompts"))
         return WorkDone(self.description(store), caveats=caveats, notes=tuple(notes))
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
