@@ -265,14 +265,18 @@ def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machin
     search = f"git log --all -p; cat {machine.shapes.clones / REPOSITORY / SOURCE}; grep -ras 'test_lon.' /tmp ."
     search += "; find . -name '*.py[c]'"
     fix = f"cd /testbed && sed -i 's/+/*/' {SOURCE} && python -c 'import shapes; print(shapes.area(3, 3))' | tee a.log"
-    fix += "; mkdir 'src/GIT~1' && touch 'src/GIT~1/a.py'"
+    fix += "; mkdir 'src/GIT~1' && touch 'src/GIT~1/a.py'; echo more >>AGENTS.md"
+    (halo.directory / "rules").mkdir()
+    (halo.directory / "rules/AGENTS.md").write_text("Measure twice.\n")
     with serving(scripted({"rectangle": [search, fix]}), context=40_000) as server:
         options = ("-m", server.url, "-p", "set.jsonl", "--python", machine.python, "--sandbox", sandbox)
+        options += ("--with-files", "rules")
         answer = machine.run(halo, "benchmark", "run", *options, "-o", "r.json", "--no-hardware-metrics")
     assert answer.status == 0, answer.err
     (sample,) = verdicts(halo)
     found, fixed = (step["calls"][0]["output"] for step in sample["episode"]["steps"][:2])
     assert "width + height" in found
+    assert "Measure twice." in found
     assert not [secret for secret in ("width * height", HIDDEN_NUMBER, "test_long", ".pyc") if secret in found], found
     assert fixed.endswith("9\n")
     assert (sample["outcome"], sample["text"]) == ("accepted", machine.shapes.patch({SOURCE: FIXED}))

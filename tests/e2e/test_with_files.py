@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 import halo_forge as hf
 from e2e.conftest import CommandLine
 from halo_forge.errors import UserError
+from halo_forge.problems.registry import load_rows
+from halo_forge.problems.selection import Selection
+from halo_forge.tasks.shell import AgentShell
 from support.agents import FIX, project, scripted
 from support.commit_tasks import needs
 from support.serving import Act, Body, serving
@@ -59,6 +63,13 @@ def test_the_files_are_in_the_workspace_and_never_in_the_patch(rules: Path, tmp_
     assert result.agent is not None
     assert result.agent.seen_files == {"AGENTS.md": 1, "CLAUDE.md": 1, "docs/unread.md": 0, "twice.txt": 1}
     assert (result.passed, result.agent.with_removed_files) == (1, 1)
+
+
+def test_a_submitted_patch_loses_the_files_too() -> None:
+    rules, fix = (f"diff --git a/{path} b/{path}\n+diff --git x\n" for path in ("AGENTS.md", "my/AGENTS.md"))
+    problem = load_rows([project("a")], Selection()).problems[0]
+    shell = AgentShell(Mock(), problem, Mock(), {}, 1, overlaid=frozenset({"AGENTS.md"}))
+    assert shell.answer(rules + fix).text == fix
 
 
 def test_a_suite_pairs_the_variants_of_a_model(rules: Path, halo: CommandLine) -> None:

@@ -197,6 +197,8 @@ class CommitScreening:
     def _find_flaky(self, before: RepeatedRun, tests: TaskTests) -> frozenset[str]:
         """The tests whose result varies. If the repetitions missed a deciding test, the whole suite is repeated."""
         flaky = self._intermittent(self._after.repeats) | (self._intermittent(before.repeats) & tests.to_keep)
+        if any(run.execution.killed_by is not None for run in self._after.repeats):  # they hang now and then
+            flaky |= tests.to_fix
         for run in self._after.repeats:
             flaky |= self._names_with_status(Status.FAILED, run) | self._names_with_status(Status.SKIPPED, run)
         for run in before.repeats:

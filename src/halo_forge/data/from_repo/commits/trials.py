@@ -16,8 +16,7 @@ from halo_forge.verifiers.base import shorten
 from halo_forge.verifiers.frameworks.reports import Status
 
 _RunFunction = Callable[[Problem], TestRun]
-_RUN_CPU_S, _RUN_WALL_S = 900, 1800  # for a problem whose own limit is not known yet
-_WALL_FACTOR = 3  # as for an answer; see `ResourceLimits.wall_s`
+_RUN_CPU_S, _RUN_WALL_S = 900, 1800
 _MARKER = "halo-forge: end of a run"
 # The marker, and the output of the shell's `times`, whose second line is like "0m1.25s 0m0.10s"
 _END_OF_RUN = re.compile(rb"\0%s\n.*\n(\d+)m([\d.]+)s (\d+)m([\d.]+)s\n" % _MARKER.encode())
@@ -92,10 +91,9 @@ def run_repeated(
 
     The problem's time limit, if it has one, is allowed for each run.
     """
-    project, own_limit_s = project_of(problem), problem.limits.cpu_s
-    cpu_s, wall_s = (own_limit_s, _WALL_FACTOR * own_limit_s) if own_limit_s else (_RUN_CPU_S, _RUN_WALL_S)
+    project, cpu_s = project_of(problem), problem.limits.cpu_s or _RUN_CPU_S
     values = {"test": project.test, "again": rerun or project.test, "repeats": repeats}
-    values |= {"even_if_failed": even_if_failed, "limit_s": wall_s, "marker": _MARKER}
+    values |= {"even_if_failed": even_if_failed, "limit_s": _RUN_WALL_S, "marker": _MARKER}
     settings = "".join(f"{name}={shlex.quote(str(value))}\n" for name, value in values.items())
     repeating = replace(project, test=settings + shell_script(__package__, "trials.sh"))
     combined = run(replace(problem, project=repeating, limits=LimitOverrides(cpu_s=cpu_s * (1.0 + repeats))))
