@@ -48,7 +48,6 @@ WRITERS = [
     pytest.param(
         [*SHARDS, "benchmark merge s1.json s2.json -o r --html r.html"], id="merge", marks=pytest.mark.nightly
     ),
-    pytest.param([f"{RUN} -o a", "benchmark update a.json --rejudge"], id="update", marks=pytest.mark.nightly),
     pytest.param([f"{RUN} -o a", f"{RUN} -o b", "benchmark compare a.json b.json -o c --html c.html"], id="compare"),
     pytest.param([f"{RUN} -o a", "benchmark report a.json --figures ."], id="figures", marks=pytest.mark.nightly),
     pytest.param([f"{AGENT} -o a", "benchmark report a.json --atif out --html r.html"], id="report"),
@@ -95,7 +94,11 @@ def command_of(line: str) -> str:
 
 @pytest.mark.smoke
 def test_every_command_has_a_case() -> None:
-    assert COMMANDS.keys() == WITHOUT_OUTPUTS | {command_of(case.values[0][-1]) for case in WRITERS}
+    assert COMMANDS.keys() == {
+        "benchmark update",
+        *WITHOUT_OUTPUTS,
+        *(command_of(case.values[0][-1]) for case in WRITERS),
+    }
 
 
 @pytest.fixture
@@ -191,6 +194,15 @@ def test_a_foreign_file_survives_at_every_path(
             assert answer.status == 2, answer.err
             assert path.relative_to(halo.directory).parts[0] in answer.complaint
             assert contents(halo.directory) == {**inputs, path: FOREIGN}
+
+
+@pytest.mark.nightly
+def test_an_update_rewrites_only_the_files_of_its_run(halo: CommandLine) -> None:
+    assert execute(halo, f"{RUN} -o a").status == execute(halo, "benchmark update a.json --rejudge").status == 0
+    (halo.directory / "a.problems.jsonl").write_bytes(FOREIGN.replace(b"prompt", b"question"))
+    before = contents(halo.directory)
+    assert execute(halo, "benchmark update a.json --rejudge").status == 2
+    assert contents(halo.directory) == before
 
 
 @pytest.mark.parametrize(

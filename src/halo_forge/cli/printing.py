@@ -3,42 +3,29 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Sequence
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge.cli.commands.benchmark import OutputFormat
 from halo_forge.cli.terminal import err, note, out, print_document, suggest
 from halo_forge.comparison import Comparison, Leaderboard
-from halo_forge.errors import (
-    JudgedDifferently,
-    ModelError,
-    StoreError,
-    ToolchainError,
-    UserError,
-    first_few,
-    quote_path,
-)
+from halo_forge.errors import quote_path
 from halo_forge.host import program, shell_join, shell_quote
-from halo_forge.problems.task_edits import EDITS_FILE
 from halo_forge.report import comparison_terminal
 from halo_forge.report.caveat_text import named_caveat_lines, remark_line
 from halo_forge.report.comparison_formats import to_csv, to_json
 from halo_forge.report.comparison_terminal import gate_texts
-from halo_forge.report.progress import Display
 from halo_forge.report.ranking_text import shows_differences
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
 from halo_forge.report.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import render
-from halo_forge.results.find import is_shell_pattern, load_results
+from halo_forge.results.find import is_shell_pattern
 from halo_forge.results.inspecting import Overview, overview_of, samples_in
-from halo_forge.results.newer_edits import update_command, with_newer_edits
 from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import is_greedy, stage_numbers
 from halo_forge.store.lines import encode_document
-from halo_forge.types.events import Note
 
 _UNLIMITED_WIDTH = 10_000  # columns
 _TEXT_FORMATS = {"csv": to_csv, "markdown": to_markdown, "latex": to_latex}
@@ -92,31 +79,6 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str], ou
     elif first.path != sources[0] and os.path.isdir(sources[0]):
         why = "its file is the first by name in the folder"
     note(f"note: the baseline is {first.name} ({quote_path(first.path)}), because {why}; --baseline chooses another")
-
-
-def note_newer_edits(results: Sequence[Result]) -> None:
-    """Say which results are older than the edits of their tasks, with the command that updates them."""
-    if outdated := with_newer_edits(results):
-        names = first_few([quote_path(result.path) for result in outdated], 3)
-        Display(err())(Note.warning(f"{EDITS_FILE} has changed since {names} got the scores"))
-        suggest(err(), "apply the edits, which needs no model", update_command(outdated, program()))
-
-
-@contextmanager
-def advising_update(output: str | Path, *, rejudges: bool) -> Iterator[None]:
-    """If a run is refused for its model or its program, say how to judge the answers at `output` without them."""
-    try:
-        yield
-    except (ModelError, ToolchainError, StoreError) as error:
-        with suppress(UserError):  # there may be no results yet
-            results = [] if isinstance(error, JudgedDifferently) else load_results([str(output)]).results
-            if rejudges and len(results) == 1:
-                suggest(
-                    err(), "judge the stored answers without a model", f"{update_command(results, program())} --rejudge"
-                )
-            else:
-                note_newer_edits(results)
-        raise
 
 
 def note_sampled_gain(compared: Comparison | Leaderboard) -> None:

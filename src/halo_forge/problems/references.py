@@ -34,7 +34,7 @@ def stored_work(problem: Problem) -> StoredWork:
 
 def new_test_sources(problem: Problem) -> dict[str, str]:
     """The source of each test that a task's commit adds or changes, by the name under which it is defined."""
-    if (project := problem.project) is None or project.commit is None:
+    if not isinstance(project := problem.work, Project) or project.commit is None:
         return {}
     inline = ((path, project.text(path) or "", text) for path, text in project.reference.items())  # as in Rust
     sources: dict[str, str] = {}

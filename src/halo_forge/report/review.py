@@ -14,7 +14,6 @@ from halo_forge._util.truncate import truncate
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.problems.task_edits import EDITS_FILE, SENTENCE_PLACEHOLDER, Action, edits_file
-from halo_forge.report.cut_text import with_whole_commands
 from halo_forge.results.near_misses import NearMiss, near_misses
 from halo_forge.results.newer_edits import update_command
 from halo_forge.results.schema import Result
@@ -45,8 +44,8 @@ class Review:
     @property
     def advice(self) -> str:
         return (
-            f"If a test asks for something that its prompt does not state, paste a line into {self.file}, and run "
-            f"`{self.command}`. Only a changed prompt needs new episodes."
+            f"If a test asks for something that its prompt does not state, paste a line into {self.file}. Only a "
+            "changed prompt needs new episodes. This command then updates the scores:"
         )
 
     @staticmethod
@@ -81,7 +80,8 @@ def review_lines(results: Sequence[Result]) -> Iterator[RenderableType]:
         return
 
     yield Text(f"{review.title}.", "bold")
-    yield with_whole_commands(review.advice)
+    yield Text(review.advice)
+    yield Text(f"  {review.command}", no_wrap=True, overflow="ignore")
     for miss in review.misses if is_verbose() else review.misses[:_MAX_TASKS]:
         yield Text(f"\n{review.heading(miss)}", "bold")
         prompt = miss.task.prompt.replace("\n\n", "\n")

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from halo_forge.errors import UserError, os_errors, quote, quote_path
-from halo_forge.problems.references import changed_files
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types import Problem
 from halo_forge.types.overlay import Overlay
@@ -72,18 +71,10 @@ def refuse_hidden_tests(overlay: Overlay, spec: RunSpec, output: Path, problems:
     added = overlay.tree.files
     names = {content: name for name, content in added.items() if len(content) >= _MIN_COPY_BYTES}
     for problem in problems:
-        for path, content in _hidden_files(problem):
-            if name := path if path in added else names.get(content):
+        for path, text in _hidden_files(problem):
+            if name := path if path in added else names.get(text.encode(errors="replace")):
                 raise UserError(f"{option}: {quote(name)} is a hidden file of {quote(problem.id)}; {advice}")
 
 
-def _hidden_files(problem: Problem) -> Iterator[tuple[str, bytes]]:
-    """The path and the content of each; either is empty if it is not known."""
-    if (project := problem.project) is not None:
-        # A commit lists the exact paths, which saves matching every file of a large tree.
-        hidden = project.hidden if project.commit else (p for p in project.paths() if not project.is_visible(p))
-        yield from ((path, (project.text(path) or "").encode(errors="replace")) for path in hidden or ())
-    elif problem.instance is not None:
-        yield from ((path, b"") for path in changed_files(problem.instance.test_patch))
-    elif problem.tests is not None:
-        yield "", problem.tests.encode(errors="replace")
+def _hidden_files(problem: Problem) -> Iterable[tuple[str, str]]:
+    return [("", problem.tests or "")] if problem.work is None else problem.work.hidden_files().items()

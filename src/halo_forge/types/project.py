@@ -125,6 +125,9 @@ class Instance(Work):
     def visible(self) -> object:
         return self.repository, self.commit
 
+    def hidden_files(self) -> dict[str, str]:
+        return dict.fromkeys(re.findall(r"^\+\+\+ b/([^\t\n]+)", self.test_patch, re.MULTILINE), "")
+
     def stored(self) -> StoredWork:
         return StoredWork(self.gold or None, tests=self.test_patch or None, tests_to_fix=self.fail_to_pass)
 
@@ -276,6 +279,11 @@ class Project(Work):
             return self.tree.digest, dict(self.files), self.hidden
         return {path: self.text(path) for path in self.paths() if self.is_visible(path)}
 
+    def hidden_files(self) -> dict[str, str]:
+        # A commit lists the exact paths, which saves matching every file of a large tree.
+        hidden = self.hidden if self.commit else (path for path in self.paths() if not self.is_visible(path))
+        return {path: self.text(path) or "" for path in hidden or ()}
+
     def stored(self) -> StoredWork:
         changed = tuple(path for path, text in self.reference.items() if text != self.text(path))
         patch = "".join(f"{line}\n" for path in changed for line in self._patch_lines(path))
@@ -337,6 +345,9 @@ class RepositoryFunction(Work):
 
     def visible(self) -> object:
         return self.project.tree.digest, dict(self.project.files), self.project.shown, self.project.hidden
+
+    def hidden_files(self) -> dict[str, str]:
+        return self.project.hidden_files()
 
     def stored(self) -> StoredWork:
         return StoredWork(reference_files=self.project.editable, original=self.blank.original)

@@ -61,6 +61,10 @@ class Work(Protocol):
         """What identifies the files that an agent finds, as JSON. Stored episodes stay valid while it is the same."""
         return self.identity()
 
+    def hidden_files(self) -> Mapping[str, str]:
+        """The text of each file that an agent must not see, by its path. A text that is not known is empty."""
+        return {}
+
     def stored(self) -> StoredWork:
         """The data that a run stores for reports."""
         return StoredWork()

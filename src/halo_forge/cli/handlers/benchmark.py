@@ -10,7 +10,6 @@ from pathlib import Path
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions, UpdateOptions
 from halo_forge.cli.handlers.hardware import explain_missing_figures
-from halo_forge.cli.printing import advising_update
 from halo_forge.cli.terminal import (
     as_suite_command,
     changed_command,
@@ -23,6 +22,7 @@ from halo_forge.cli.terminal import (
     with_progress,
 )
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
+from halo_forge.cli.update_advice import advising_update
 from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently, ResultFileError, quote_path
 from halo_forge.host import program
 from halo_forge.models.cards import check_launcher

@@ -7,8 +7,9 @@ from pathlib import Path
 from halo_forge.cli import discard_output
 from halo_forge.cli.commands.benchmark import CompareOptions
 from halo_forge.cli.handlers.report import files_of, render_reports, write_reports
-from halo_forge.cli.printing import as_text, note_baseline, note_newer_edits, note_sampled_gain, print_comparison
+from halo_forge.cli.printing import as_text, note_baseline, note_sampled_gain, print_comparison
 from halo_forge.cli.terminal import note
+from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError
 from halo_forge.results.result_file import is_comparison

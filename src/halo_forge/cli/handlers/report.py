@@ -8,8 +8,9 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import OutputFormat, ReportOptions
-from halo_forge.cli.printing import note_baseline, note_newer_edits, print_comparison, print_problem, print_result
+from halo_forge.cli.printing import note_baseline, print_comparison, print_problem, print_result
 from halo_forge.cli.terminal import note, out
+from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import ResultFileError, UserError, option_of, pluralise, quote_path
 from halo_forge.report import raft_text

@@ -6,9 +6,10 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import CheckpointsOptions, SuiteOptions
-from halo_forge.cli.printing import advising_update, note_sampled_gain, print_comparison
+from halo_forge.cli.printing import note_sampled_gain, print_comparison
 from halo_forge.cli.terminal import err, out, print_plan, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
+from halo_forge.cli.update_advice import advising_update
 from halo_forge.errors import UserError, option_of
 from halo_forge.report.progress import Display
 from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve, plan_curve

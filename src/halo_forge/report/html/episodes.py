@@ -175,5 +175,7 @@ def review_section(results: Sequence[Result]) -> Section | None:
         content = element("summary", review.heading(miss)), element("div", left, right, class_="columns")
         body.append(element("details", *content, **({} if body else {"open": ""})))
     return (
-        Section("near-misses", "Tasks to review", note=f"{review.title}. {review.advice}", body=body) if body else None
+        Section("near-misses", "Tasks to review", note=f"{review.title}. {review.advice} {review.command}", body=body)
+        if body
+        else None
     )
