@@ -72,7 +72,7 @@ WRITERS = [
     pytest.param(["models export model -q Q8_0 -o out"], id="models-export", marks=HEAVY),
 ]
 # These write at most to the cache, which test_cache.py covers.
-WITHOUT_OUTPUTS = {
+WITHOUT_OUTPUTS = {"manual", 
     "cache", "data list", "data prepare", "data show", "doctor", "models list", "models pull", "verifiers list", "view",
 }  # fmt: skip
 
@@ -94,7 +94,11 @@ def command_of(line: str) -> str:
 
 @pytest.mark.smoke
 def test_every_command_has_a_case() -> None:
-    assert COMMANDS.keys() == WITHOUT_OUTPUTS | {command_of(case.values[0][-1]) for case in WRITERS}
+    assert COMMANDS.keys() == {
+        "benchmark update",
+        *WITHOUT_OUTPUTS,
+        *(command_of(case.values[0][-1]) for case in WRITERS),
+    }
 
 
 @pytest.fixture
@@ -190,6 +194,15 @@ def test_a_foreign_file_survives_at_every_path(
             assert answer.status == 2, answer.err
             assert path.relative_to(halo.directory).parts[0] in answer.complaint
             assert contents(halo.directory) == {**inputs, path: FOREIGN}
+
+
+@pytest.mark.nightly
+def test_an_update_rewrites_only_the_files_of_its_run(halo: CommandLine) -> None:
+    assert execute(halo, f"{RUN} -o a").status == execute(halo, "benchmark update a.json --rejudge").status == 0
+    (halo.directory / "a.problems.jsonl").write_bytes(FOREIGN.replace(b"prompt", b"question"))
+    before = contents(halo.directory)
+    assert execute(halo, "benchmark update a.json --rejudge").status == 2
+    assert contents(halo.directory) == before
 
 
 @pytest.mark.parametrize(

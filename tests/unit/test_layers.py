@@ -1,6 +1,7 @@
 """What modules load and know. The layers themselves are a contract in pyproject.toml, which `make check` holds."""
 
 import ast
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -40,3 +41,11 @@ def test_only_two_modules_know_how_earlier_versions_hashed_a_run() -> None:
     statement = "from halo_forge.runs.earlier_versions import"
     importers = {file.relative_to(source).as_posix() for file in source.rglob("*.py") if statement in file.read_text()}
     assert importers == {"runs/stored_run.py", "training/raft/execute.py"}
+
+
+def test_a_run_never_asks_who_has_called_it() -> None:
+    """A caller says what it needs in a `RunPolicy`."""
+    asks = re.compile(r"isinstance\([\w.]+, \w+Spec\b|type\([\w.]+\) is (not )?\w+Spec\b")
+    assert [
+        file.name for file in Path(halo_forge.__file__).parent.glob("runs/*.py") if asks.search(file.read_text())
+    ] == []

@@ -10,8 +10,17 @@ import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
+from pathlib import Path
 
-from halo_forge.errors import HOW_TO_RESUME, NeedsNewRun, PhaseFailed, PhaseNeedsNewRun, pluralise, stop_if_cancelled
+from halo_forge.errors import (
+    HOW_TO_RESUME,
+    ModelError,
+    NeedsNewRun,
+    PhaseFailed,
+    PhaseNeedsNewRun,
+    pluralise,
+    stop_if_cancelled,
+)
 from halo_forge.problems.task_edits import dropped_tasks
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
@@ -23,7 +32,7 @@ from halo_forge.runs.from_file import FileWork, FromFile
 from halo_forge.runs.generation import Quotas
 from halo_forge.runs.identity import add_sandbox
 from halo_forge.runs.inputs import choose_problems
-from halo_forge.runs.judging import measure_hardware, open_judging, read_hardware_sessions
+from halo_forge.runs.judging import Judging, measure_hardware, open_judging, read_hardware_sessions
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.model_work import ModelWork
 from halo_forge.runs.narrowing import narrowing_note
@@ -32,8 +41,9 @@ from halo_forge.runs.outputs import declare_named_output
 from halo_forge.runs.publish import deliver, mark_unfinished, publish
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
+from halo_forge.runs.updating import UpdateWork, needs_no_server
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
-from halo_forge.store import RunStore, Scope
+from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.heartbeat import beating
 from halo_forge.store.identity import earlier_times
 from halo_forge.store.lines import intact_lines
@@ -85,15 +95,37 @@ def _remaining_work(
             yield scoring
         return
 
+    if not spec.policy.asks_model:
+        with open_judging(chosen.problems, spec, listener, cancel) as judging:
+            yield UpdateWork.of(spec, RunFiles.of(Path(str(spec.output))), judging)
+        return
+
     request = ModelRequest.of(spec, chosen, listener)
     with (
         open_judging(chosen.problems, spec, listener, cancel) as judging,
-        open_model(request, listener, cancel) as model,
+        _work_of_model(request, judging, listener, cancel, quotas) as work,
     ):
-        work = ModelWork.of(model, judging, listener, cancel, quotas)
         is_new = spec.fresh or not work.resumption.stored
         with checking_references(judging, listener) if is_new and spec.policy.reviews_set_up else nullcontext():
             yield work
+
+
+@contextmanager
+def _work_of_model(
+    request: ModelRequest, judging: Judging, listener: Listener, cancel: threading.Event, quotas: Quotas | None
+) -> Iterator[RunWork]:
+    """Open the model. If its server is gone, stored answers can still be judged again."""
+    with ExitStack() as stack:
+        try:
+            model = stack.enter_context(open_model(request, listener, cancel))
+        except ModelError as error:
+            if not needs_no_server(request):
+                raise
+            request.check(judging)
+            listener(Note.warning(f"only the stored answers are judged, because the model can't be used: {error}"))
+            yield UpdateWork.of(request.spec, request.files, judging)
+        else:
+            yield ModelWork.of(model, judging, listener, cancel, quotas)
 
 
 @contextmanager

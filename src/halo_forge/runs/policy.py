@@ -14,6 +14,7 @@ class RunPolicy:
 
     Attributes:
         is_own_command: whether the options are those of ``benchmark run``, so that advice may show such a command.
+        asks_model: whether missing samples are generated. Otherwise only the stored answers are judged.
         reviews_set_up: whether the run checks the references, and says how it read the set and which GPUs are idle.
         changes_stored_answers: whether a higher limit may still finish stored answers and episodes.
         follows_server_context: whether a server's longer context finishes the answers that a shorter one has cut.
@@ -25,6 +26,7 @@ class RunPolicy:
     """
 
     is_own_command: bool = True
+    asks_model: bool = True
     reviews_set_up: bool = True
     changes_stored_answers: bool = True
     follows_server_context: bool = True

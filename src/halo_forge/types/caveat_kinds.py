@@ -33,7 +33,7 @@ class CaveatKind:
 
     Attributes:
         text: a wording without counts. Notes show it, and `Merge.ADD_PROBLEMS` puts the count into ``{problems}``.
-        is_about_model: whether it still holds when ``benchmark score`` judges the samples again.
+        is_about_model: whether it concerns how the samples were made, and so still holds when they are judged again.
         is_about_whole_run: whether it keeps its severity however few samples it concerns.
         is_about_later_tries: whether it leaves the score of the first try alone.
     """
@@ -57,7 +57,7 @@ CAVEAT_KINDS = {
     "needs_one_process": _FAULT,
     "mixed_revisions": _FAULT,
     "other_revision": _FAULT,
-    "mixed_prompts": _WARNING,
+    "mixed_prompts": CaveatKind(Severity.WARNING, is_about_model=True),
     "unknown_problems": _WARNING,
     # The model and its server.
     "learned": CaveatKind(
@@ -120,6 +120,8 @@ CAVEAT_KINDS = {
     "old_compiler": _FAULT,
     "missing_library": _WARNING,
     # Agents.
+    "unseen_files": _WARNING,
+    "nothing_removed": _WARNING,
     "agent_step_limit": _WARNING,
     "agent_context_full": _WARNING,
     "agent_format_errors": _WARNING,

@@ -87,13 +87,16 @@ def best_run(
 def run_repeated(
     run: _RunFunction, problem: Problem, rerun: str | None, repeats: int, *, even_if_failed: bool = True
 ) -> RepeatedRun:
-    """Test a problem's project with `run`. Then run the command `rerun`, or else all tests, `repeats` more times."""
-    project = project_of(problem)
+    """Test a problem's project with `run`. Then run the command `rerun`, or else all tests, `repeats` more times.
+
+    The problem's time limit, if it has one, is allowed for each run.
+    """
+    project, cpu_s = project_of(problem), problem.limits.cpu_s or _RUN_CPU_S
     values = {"test": project.test, "again": rerun or project.test, "repeats": repeats}
     values |= {"even_if_failed": even_if_failed, "limit_s": _RUN_WALL_S, "marker": _MARKER}
     settings = "".join(f"{name}={shlex.quote(str(value))}\n" for name, value in values.items())
     repeating = replace(project, test=settings + shell_script(__package__, "trials.sh"))
-    combined = run(replace(problem, project=repeating, limits=LimitOverrides(cpu_s=_RUN_CPU_S * (1.0 + repeats))))
+    combined = run(replace(problem, project=repeating, limits=LimitOverrides(cpu_s=cpu_s * (1.0 + repeats))))
 
     execution = combined.execution
     if execution.exit_code == _TIMEOUT_EXIT_STATUS:
