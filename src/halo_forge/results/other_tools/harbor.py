@@ -92,7 +92,7 @@ def jobs_among(files: Iterable[Path], root: Path) -> list[Path]:
 
 def name_from_folder(result: Result) -> str | None:
     """For a job that names no model, the innermost folder of its path that a person has named; otherwise ``None``."""
-    if not isinstance(result, ImportedResult) or result.model not in result.run.get("tools", ()):  # only its agent
+    if not isinstance(result, ImportedResult) or result.model not in result.run_record.tools:  # only its agent
         return None
     path = stored_at(result.path)
     names = (folder.name for folder in (path, *path.parents) if folder.name not in ("", "..", _RESULT))
