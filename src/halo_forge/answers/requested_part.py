@@ -71,5 +71,8 @@ def request_of(problem: Problem) -> Request | None:
         return Request.PROGRAM
     if requested:
         return Request.PART if any(noun["part"] for noun in requested[0]) else Request.PROGRAM
-    mentions_program = re.search(r"(?i)\b(?:program|prints?|stdin|standard (?:in|out)put)\b", prompt)
-    return Request.PROGRAM if mentions_program else Request.UNCLEAR
+    return Request.PROGRAM if mentions_program(prompt) else Request.UNCLEAR
+
+
+def mentions_program(prompt: str) -> bool:
+    return re.search(r"(?i)\b(?:program|prints?|stdin|standard (?:in|out)put)\b", prompt) is not None

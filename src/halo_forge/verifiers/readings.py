@@ -18,6 +18,7 @@ from halo_forge._util import python_syntax
 from halo_forge.answers.extract import extract_program, labelled_language
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.own_functions import functions_to_call, only_defines
+from halo_forge.answers.requested_part import mentions_program
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.calls import called_function
@@ -98,14 +99,17 @@ def _fitting(readings: list[Problem], problem: Problem, sample: Sample) -> list[
         return readings[:1]
 
     code = problem.program_of(code, sample.form)
-    has_function = any(other.function in re.findall(r"(\w+) *[(=:]", code) for other in problem.other_readings)
-    if readings[0] is programs[0]:  # whatever does something is judged by what it prints
-        return (
-            functions if has_function and only_defines(_parse(code)) and not reads_stdin(code, language) else programs
-        )
+    prefers_calls = readings[0] is functions[0]
+    names = {other.function for other in problem.other_readings}
+    has_function = not names.isdisjoint(re.findall(r"(\w+) *[(=:]", code))
     if reads_stdin(code, language):  # a function may come with a demonstration that asks for input
-        return functions + programs if has_function else programs
-    return functions
+        return functions + programs if prefers_calls and has_function else programs
+    if prefers_calls or (has_function and only_defines(_parse(code))):
+        return functions
+
+    # What the answer prints is only an example, if nobody has asked it to read the input that the cases have.
+    has_unasked_input = any(case.stdin for case in programs[0].cases) and not mentions_program(problem.prompt)
+    return functions if has_unasked_input and not names.isdisjoint(Code(code, language).defined) else programs
 
 
 def _with_own_function(reading: Problem, sample: Sample) -> list[Problem]:

@@ -467,6 +467,12 @@ def test_a_program_is_judged_by_its_output_though_the_prompt_mentions_its_functi
     assert scores(judge, row("read n, and print f(n)", "3", "9"), f"{FUNCTION}print(f(2))") == [0]
 
 
+@pytest.mark.parametrize("given", ["3", "3\n"])
+def test_a_requested_function_is_called_though_the_answer_prints_an_example(judge: Judge, given: str) -> None:
+    answers = (f"{code}print(f(2))" for code in (FUNCTION, "def f(n): return n\n"))
+    assert scores(judge, row("write a function f(n)", given, "9"), *answers) == [1, 0]
+
+
 def test_a_program_for_a_recurrence_has_to_print_the_right_output(judge: Judge) -> None:
     problem = row("", 3, 9, prompt="f(0) = 0, f(n) = f(n-1) + 2n - 1. Read n in Python, and print f(n).")
     assert scores(judge, problem, PROGRAM, f"{FUNCTION}print('f =', f(int(input())))") == [1, 0]
