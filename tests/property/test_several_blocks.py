@@ -163,6 +163,8 @@ def test_a_later_block_corrects_one_part_of_a_program(language: Language) -> Non
 
 
 GO_MAIN = "func main() {\n\tfmt.Println(twice(21))\n}\n"
+GO_POINT = "package main\ntype Point struct{ X float64 }\nfunc main() {\n\tprintln(Point{1}.X)\n}\n"
+GO_CALLS_METHOD = GO_POINT.replace(".X", ".Len()")
 GO_START, GO_HELPER = 'package main\nimport "fmt"\n', "func twice(n int) int {\n\treturn SUM\n}\n"
 
 
@@ -172,9 +174,10 @@ GO_START, GO_HELPER = 'package main\nimport "fmt"\n', "func twice(n int) int {\n
         (Language.GO, (GO_START, GO_HELPER, GO_MAIN), True),
         (Language.GO, (GO_START + GO_HELPER + GO_MAIN, GO_HELPER.replace("SUM", "SUM" + " + 0" * 50)), True),
         (Language.GO, (GO_START + GO_MAIN, f'package main\nimport "os"\n{GO_HELPER}'), False),
+        (Language.GO, (GO_CALLS_METHOD, "func (p Point) Len() float64 {\n\treturn p.X\n}\n"), True),
         (Language.C, (f"// twice.h\n{C.files[2]}// main.c\n{C.files[1]}{C.files[0]}",), True),
     ],
-    ids=["steps", "a longer helper", "an unused import", "files in one block"],
+    ids=["steps", "a longer helper", "an unused import", "a later method", "files in one block"],
 )
 def test_a_program_is_compiled_whole(judges: Judges, language: Language, blocks: tuple[str, ...], passes: bool) -> None:
     verdict = judge(judges.verifier(language, Limits()), request(language, "program"), sample_of(language, *blocks))
@@ -196,6 +199,52 @@ def test_classes_with_the_same_method_are_not_versions_of_each_other(language: L
     for blocks in permutations(classes):
         program = str(extract_program(Problem("p", "", language, tests="Van()"), sample_of(language, *blocks)))
         assert all(block in program for block in blocks)
+
+
+BOX = "struct Box {\n    int get() { return 1; }\n};\n"
+BOX_MAIN = "int main() {\n    Box box;\n    return box.get();\n}\n"
+GIVEN = Problem("p", "", Language.PYTHON, tests="first(9)", preamble="def is_bad(n):\n    return n >= 4\n")
+
+
+@pytest.mark.parametrize(
+    ("problem", "answer", "later"),
+    [
+        (request(Language.CPP, "program"), BOX + BOX_MAIN, "void Box::set(int n) {\n    value = n;\n}\n"),
+        (request(Language.GO, "program"), GO_POINT, "func (p Point) Len() float64 {\n\treturn math.Abs(p.X)\n}\n"),
+        (
+            Problem("p", "", Language.CPP, tests=BOX_MAIN),
+            BOX,
+            "ostream& operator<<(ostream& out, Box& box) {\n    return out << box.get();\n}\n",
+        ),
+        (GIVEN, "def first(n):\n    return is_bad(n)\n", "def is_bad(n):\n    return n >= 2\n\nprint(first(5))\n"),
+        (request(Language.PYTHON, "script"), "for n in range(99):\n    print(n)\n", "1 2 3 4 5 6 7 8 9\n" * 9),
+    ],
+    ids=["a further method", "a further method in Go", "a further operator", "an imitated helper", "tagged output"],
+)
+def test_what_follows_a_whole_answer_is_left_out(problem: Problem, answer: str, later: str) -> None:
+    assert extract_program(problem, sample_of(problem.language, answer, later)) == answer
+
+
+@pytest.mark.parametrize(("dropped", "is_replaced"), [("reset", True), ("get", False), ("__len__", False)])
+def test_a_corrected_class_may_lack_only_methods_that_nothing_calls(dropped: str, is_replaced: bool) -> None:
+    methods = {name: f"    def {name}(self):\n        return SUM\n" for name in ("add", "get", "reset", "__len__")}
+    first = f"class Box:\n{''.join(methods.values())}\ndef total():\n    return Box().add() + Box().get()\n"
+    later = "class Box:\n" + "".join(text for name, text in methods.items() if name != dropped)
+
+    sample = sample_of(Language.PYTHON, first.replace("SUM", "0"), later)
+    program = extract_program(Problem("p", "", Language.PYTHON, tests="total()", entry_point="total"), sample)
+    assert (RIGHT in str(program)) is is_replaced
+
+
+def test_a_statement_is_taken_with_all_its_clauses() -> None:
+    imports = "try:\n    from functools import cache\nexcept ImportError:\n    cache = print\n"
+    sample = sample_of(Language.PYTHON, imports, "@cache\ndef twice(n):\n    return SUM\n")
+    assert imports in str(extract_program(Problem("p", "", Language.PYTHON, tests="twice(2)"), sample))
+
+
+def test_an_unindented_constructor_is_no_sentence() -> None:
+    code = "class Point {\npublic:\nPoint(int x, int y):\nx(x), y(y) {}\nint x, y;\n};\n"
+    assert extract_program(request(Language.CPP), Sample("p", 0, code)) == code
 
 
 @pytest.mark.parametrize("language", [Language.PYTHON, Language.RUST, Language.JAVA])

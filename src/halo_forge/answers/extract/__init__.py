@@ -134,7 +134,12 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
     arguments = (
         sample.text,
         ExpectedProgram(
-            problem.language, problem.entry_point, problem.tests, gives_input(problem), request_of(problem)
+            problem.language,
+            problem.entry_point,
+            problem.tests,
+            gives_input(problem),
+            request_of(problem),
+            problem.preamble,
         ),
     )
     if getattr(_last_extraction, "arguments", None) != arguments:

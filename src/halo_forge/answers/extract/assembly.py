@@ -6,6 +6,7 @@ that has it. A block that would redefine a name gives only the parts that are ne
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -26,20 +27,22 @@ def assemble(
     chosen: TopLevel,
     tested_names: Collection[str] | None,
     further: Collection[TopLevel] = (),
+    given_names: Collection[str] = (),
 ) -> list[TopLevel]:
     """The pieces of the program, in the order of the answer.
 
     Args:
         tested_names: what the tests call; ``None`` if the program is only compiled.
         further: blocks that belong to the program if they build on it, even if nothing uses them.
+        given_names: what the problem defines for the answer. A later block only imitates that for an example.
     """
     position = blocks.index(chosen)
     nearest_first = [*reversed(range(position)), *range(position + 1, len(blocks))]
     pseudo_code = PSEUDO_CODE[chosen.code.language.info.syntax]
     unused = [index for index in nearest_first if not pseudo_code.search(blocks[index].code.masked)]
 
-    program = _Program(tested_names, has_imports=chosen.has(Kind.IMPORT))
-    program.add(position, _corrected(chosen, blocks[position + 1 :], is_tested=tested_names is not None))
+    program = _Program(tested_names, given_names, has_imports=chosen.has(Kind.IMPORT))
+    program.add(position, _corrected(chosen, blocks[position + 1 :], tested_names))
     has_grown = True
     while has_grown:
         has_grown = False
@@ -47,7 +50,7 @@ def assemble(
             block, is_later = blocks[index], index > position
             if piece := program.wanted_from(block, is_later=is_later, may_extend=block in further):
                 later = [other for other in blocks[max(index, position) + 1 :] if not program.clashes_with(other)]
-                program.add(index, _corrected(piece, later, is_tested=tested_names is not None))
+                program.add(index, _corrected(piece, later, tested_names))
                 unused.remove(index)
                 has_grown = True
     return [program.pieces[index] for index in sorted(program.pieces)]
@@ -58,6 +61,7 @@ class _Program:
     """The pieces that are taken so far, by the positions of their blocks, and the names that they have and lack."""
 
     tested_names: Collection[str] | None
+    given_names: Collection[str]
     has_imports: bool  # whether the chosen block has its own
     pieces: dict[int, TopLevel] = field(default_factory=dict)
     _keys: set[str] = field(default_factory=set)
@@ -88,7 +92,7 @@ class _Program:
 
     def wanted_from(self, block: TopLevel, *, is_later: bool, may_extend: bool) -> TopLevel | None:
         """The block, those of its parts that the program needs, or nothing."""
-        defines_missing = any(self._is_missing(part) for part in block.parts)
+        defines_missing = any(map(self._is_asked_for if is_later else self._is_missing, block.parts))
         builds_on_program = may_extend and not block.needs.isdisjoint(self._keys | self._defined_anywhere)
         has_statements = block.code.is_program if block.code.is_script else block.has(Kind.STATEMENT)
         is_header = not block.code.is_script and not block.names(Kind.DECLARATION).isdisjoint(self._missing)
@@ -120,6 +124,13 @@ class _Program:
             return bool(is_called and part.names & self._keys) and not self._is_redefined_by(part)
         is_used = part.names & self._missing or part.keys & self._prototypes
         return part.kind is Kind.DEFINITION and bool(is_used) and not self._is_redefined_by(part)
+
+    def _is_asked_for(self, part: Part) -> bool:
+        """Whether a part after the program is missing. A member that the program does not name is only a suggestion."""
+        if part.kind is Kind.MEMBER:
+            own_names = (re.findall(r"\w+", key.partition("(")[0])[-1:] for key in part.keys)  # set in Box::set(int)
+            return self._is_missing(part) and any(self._words.intersection(name) for name in own_names)
+        return self._is_missing(part) and part.names.isdisjoint(self.given_names)
 
     def _is_prepared_by(self, block: TopLevel) -> bool:
         """Whether a block has imports, constants or prototypes for the program."""
@@ -158,18 +169,18 @@ class _Program:
         return TopLevel(Code(text.rstrip("\n") + "\n", block.code.language))
 
 
-def _corrected(block: TopLevel, later: Sequence[TopLevel], *, is_tested: bool) -> TopLevel:
+def _corrected(block: TopLevel, later: Sequence[TopLevel], tested_names: Collection[str] | None) -> TopLevel:
     """The block, with its functions and types replaced by newer versions from blocks that have only definitions."""
     for update in later:
         code = update.code
         if code.is_program or code.rank > block.code.rank or code.defined.isdisjoint(block.code.defined):
             continue
         if is_finished_code(code, code.last_defined(code.defined), [block.code]):
-            block = _updated(block, update, is_tested=is_tested)
+            block = _updated(block, update, tested_names)
     return block
 
 
-def _updated(block: TopLevel, update: TopLevel, *, is_tested: bool) -> TopLevel:
+def _updated(block: TopLevel, update: TopLevel, tested_names: Collection[str] | None) -> TopLevel:
     replaceable = list(_replaceable_parts(block))
     counts = Counter(part.keys for part in replaceable)
     old_parts = {part.keys: part.code for part in replaceable}
@@ -179,12 +190,19 @@ def _updated(block: TopLevel, update: TopLevel, *, is_tested: bool) -> TopLevel:
         new_text += part.code.text
         if (old := old_parts.get(part.keys)) is None:
             continue
-        is_stub = not is_tested and not is_large_enough(TopLevel(part.code), TopLevel(old))
-        lacks_methods = part.is_type and not part.code.defined >= old.defined
+        is_stub = tested_names is None and not is_large_enough(TopLevel(part.code), TopLevel(old))
+        updated = text.replace(old.text.strip("\n"), new_text.strip("\n"), 1)
+        lacks_methods = part.is_type and _is_any_called(old.defined - part.code.defined, updated, tested_names)
         if counts[part.keys] > 1 or not part.code.can_replace(old) or is_stub or lacks_methods:
             return block
-        text, new_text = text.replace(old.text.strip("\n"), new_text.strip("\n"), 1), ""
+        text, new_text = updated, ""
     return block if text == block.code.text else TopLevel(Code(text, block.code.language, block.code.rank))
+
+
+def _is_any_called(methods: set[str], text: str, tested_names: Collection[str] | None) -> bool:
+    """Whether the program, the tests or the language itself calls one of these methods."""
+    named = {*re.findall(r"[\w$]+", text), *(tested_names or ()), "constructor", "main", "Main"}
+    return any(name in named or name.startswith("__") for name in methods)
 
 
 def _replaceable_parts(block: TopLevel) -> Iterator[Part]:

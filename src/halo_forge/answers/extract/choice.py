@@ -53,6 +53,7 @@ class ExpectedProgram(NamedTuple):
         tests: the source of the tests, which names the tested functions if `entry_point` does not.
         has_input: whether a whole program gets input.
         request: what the prompt asks for, if the program is only compiled; ``None`` if it is tested.
+        preamble: the code that runs before the answer.
     """
 
     language: Language
@@ -60,6 +61,7 @@ class ExpectedProgram(NamedTuple):
     tests: str | None = None
     has_input: bool = True
     request: Request | None = None
+    preamble: str | None = None
 
 
 def gives_input(problem: Problem) -> bool:
@@ -116,7 +118,8 @@ def _tested_program(codes: list[Code], expected: ExpectedProgram) -> list[TopLev
 
     start = max(0, chosen - _MAX_BLOCKS)
     blocks = [TopLevel(code) for code in codes[start : chosen + _MAX_BLOCKS]]
-    return assemble(blocks, blocks[chosen - start], tested_names)
+    given_names = Code((expected.preamble or "")[:MAX_TEST_CHARS], expected.language).provided
+    return assemble(blocks, blocks[chosen - start], tested_names, given_names=given_names)
 
 
 def _untested_program(codes: list[Code], request: Request) -> list[TopLevel]:
@@ -126,6 +129,8 @@ def _untested_program(codes: list[Code], request: Request) -> list[TopLevel]:
     candidates = [block for block in blocks if not is_auxiliary(block.code)] or blocks
     best_rank = min(block.code.rank for block in candidates)
     candidates = [block for block in candidates if block.code.rank == best_rank]
+    # A program's output may have the tag of its language.
+    candidates = [block for block in candidates if not _is_data(block.code)] or candidates
 
     largest = max(candidates, key=lambda block: block.size)
     if not largest.definitions and not largest.code.is_script:  # loose statements can't be compiled
@@ -136,6 +141,10 @@ def _untested_program(codes: list[Code], request: Request) -> list[TopLevel]:
     # After a whole program, further code is only a suggestion.
     further = [] if chosen.has_main else [block for block in candidates if _may_extend(block, request)]
     return assemble(blocks, chosen, None, further)
+
+
+def _is_data(code: Code) -> bool:
+    return code.is_script and not (code.provided or code.is_program or "=" in code.masked)
 
 
 def _is_example(block: TopLevel, blocks: list[TopLevel], request: Request) -> bool:

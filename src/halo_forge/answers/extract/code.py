@@ -61,8 +61,8 @@ _BUILT_IN = frozenset(dir(builtins))
 # An #include line imports this name. All code counts as using it, so the #include lines of earlier blocks are needed.
 INCLUDE = "include"
 _RELATIVE_IMPORT = re.compile(r"[^\n;]*?(?:from|require\(|import\(?)[ \t]*['\"]\.")  # from "./stack"
-# a line that is not indented, and starts with no closing bracket or {
-_PART_START = re.compile(r"^(?=[^\s)\]}{])", re.M)
+# a line that is not indented, and does not continue a statement
+_PART_START = re.compile(r"^(?=[^\s)\]}{])(?!(?:else|elif|except|finally)\b)", re.M)
 _DECORATOR_OR_BLANK = re.compile(r"@|#\[|template\b|\s*$")  # such a line belongs to the statement after it
 
 

@@ -147,7 +147,7 @@ LIKELY_CODE = {
 _WORD = r"(?:\*\*)?(?:[^\W\d_][\w'\u2019-]*+(?:\(\))?|`[^`\n]+`)(?:\*\*)?[,:.!?]?"
 # A line of several words that assigns nothing, and starts no comment or long string
 _SENTENCE = (
-    r"(?![\w.,:\[\] ]*+[-+*/]?=|\w++::|[^\n]*?(?:(?<![Cc])#|//|/\*|\"{3}|'{3}))"
+    r"(?![\w.,:\[\] ]*+[-+*/]?=|\w++::|\w++\([^\n]*\):$|[^\n]*?(?:(?<![Cc])#|//|/\*|\"{3}|'{3}))"
     r"(?=[^\n]*?(?:[^\W\d] [\w(`]|[^\x00-\x7f]))[^\n]*\S"
 )
 _FILE_NAME = rf"[*`]*+(?:File: )?(?:[\w-]++/)*[\w-]++\.(?:h|hpp|{'|'.join(LANGUAGE_BY_EXTENSION)})[*`]*+"  # src/lib.rs
