@@ -16,7 +16,7 @@ from halo_forge.types.calls import OWN_SUITE_START
 from halo_forge.verifiers.readings import rival_languages
 
 STUB_PASSES = "a function that does nothing passes the tests"
-STUB_ADVICE = "make them fail with assert, or name other tests with --key tests=KEY"
+STUB_ADVICE = "make them fail with assert; if a file has the tests under another key, name it with --key tests=KEY"
 _MAX_LISTED = 3
 _COMPARES = re.compile(r"\bassert\b.*== *+(?!None|null)|assert\w*Equal\(")
 
