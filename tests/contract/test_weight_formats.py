@@ -32,7 +32,9 @@ from halo_forge.models.transformers.describe import describe, kv_cache
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.load import load, read_tokenizer
 from halo_forge.models.vllm.engine import VllmEngine
+from halo_forge.runs.execute import execute
 from halo_forge.training import sft
+from halo_forge.training.phase_specs import PhaseSpec
 from halo_forge.training.spec import SftSpec
 from halo_forge.types.events import ignore
 from support import running
@@ -175,6 +177,14 @@ def test_a_run_with_a_merged_adapter_is_resumed_merged_and_never_mixed(models: d
 
     running.run(**settings, output="unmerged.json")
     assert UNMERGED in running.refusal(running.run, **settings, **merged, output="unmerged.json")
+
+
+def test_a_training_samples_an_adapter_merged_like_the_models_that_it_trains(models: dict[str, Path]) -> None:
+    def engine_version(model: str, output: str) -> str | None:
+        spec = PhaseSpec(**running.spec(**SAMPLING, model=model, output=output).given())
+        return execute(spec, ignore, threading.Event()).run_record.model.engine_version
+
+    assert engine_version(f"{models['NF4']}-tuned", "base.json") == engine_version(str(models["BF16"]), "final.json")
 
 
 def test_vllm_names_its_plug_in_for_bitsandbytes(models: dict[str, Path]) -> None:

@@ -181,7 +181,7 @@ def refuse_too_large(source: ModelSource, spec: RunSpec) -> None:
 def _open_engine(request: ModelRequest, first_choice: EngineRequest) -> OpenedModel:
     source, stored_choice = first_choice.source, _stored_fallback(request, first_choice)
     engine = KEEPER.open(_with_stored_dtype(request, stored_choice or first_choice))
-    if UNMERGED in (engine.info.runs_as or ()) and _was_merged(request):
+    if UNMERGED in (engine.info.runs_as or ()) and (request.spec.policy.merges_adapters or _was_merged(request)):
         engine.close()  # nothing is loaded yet
         source = replace(source, engine="transformers", otherwise=None)
         options = {**first_choice.options, "adapter": "merged"}

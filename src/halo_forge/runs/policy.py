@@ -22,6 +22,7 @@ class RunPolicy:
         keeps_former_limit: whether a run of an earlier version keeps that version's default token limit.
         retries_unrequested: whether ``--retry-refused`` also reopens stored samples that are not requested now.
         doubts_other_address: whether stored samples from another server need evidence that the model is the same.
+        merges_adapters: whether an adapter is merged even if its base is stored in 4 bits.
         is_for_training: whether a model learns from the verdicts; see `Problem.for_training`.
     """
 
@@ -34,4 +35,5 @@ class RunPolicy:
     keeps_former_limit: bool = True
     retries_unrequested: bool = False
     doubts_other_address: bool = False
+    merges_adapters: bool = False
     is_for_training: bool = False

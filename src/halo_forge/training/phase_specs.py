@@ -19,6 +19,7 @@ class PhaseSpec(RunSpec, frozen=True):
         changes_stored_answers=False,  # later phases have used them
         follows_server_context=False,
         fits_context_to_tasks=False,  # all phases need the same context
+        merges_adapters=True,  # as the trained models are; another way would count as an effect of the training
     )
 
     whole_completions: bool = False
