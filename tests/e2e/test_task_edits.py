@@ -133,6 +133,21 @@ def test_edits_reach_all_results_without_the_model(halo: CommandLine, tasks: Pat
     assert hf.load_result(halo.directory / "all/a.json").passed == 2
 
 
+def test_a_result_that_cannot_be_updated_does_not_hold_up_the_others(halo: CommandLine, tasks: Path) -> None:
+    _, name = lines_of(tasks / "problems.jsonl")
+    moved = shutil.copytree(tasks, halo.directory / "moved")
+    with serving(scripted({"Switch": ["echo a = c = 1 >>app.py"]})) as server:
+        assert halo("benchmark", "run", "-m", server.url, "-p", "moved", "-o", "all/a.json").status == 0
+    assert halo("benchmark", "score", "all/a.samples.jsonl", "-p", "mine", "-o", "all/b.json").status == 0
+    shutil.rmtree(moved)
+    edit(tasks, f"{name} drop-test test_app.T.test_case")
+
+    updated = halo("benchmark", "update", "all")
+    assert (updated.status, updated.out) == (3, "all/b.json: pass@1 was 50.0%, and is 100.0%\n")
+    assert "not updated: the problems of all/a.json are not at moved" in updated.err
+    assert halo("benchmark", "update", "all/a.json").complaint.endswith("or add --prompts")
+
+
 def test_no_task_takes_the_place_of_a_dropped_one(tasks: Path) -> None:
     first, second = lines_of(tasks / "problems.jsonl")
     edit(tasks, f"{first} drop-task", f"{second} drop-test gone", "0123456789 drop-task")

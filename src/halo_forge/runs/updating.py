@@ -5,6 +5,7 @@ The result keeps the stored description of the model, so it is never taken for t
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
@@ -14,6 +15,7 @@ from halo_forge._util.privacy import with_home
 from halo_forge.errors import ResultFileError, UserError, pluralise, quote_path
 from halo_forge.host import local_path
 from halo_forge.problems.loaders import refuse_stored_loader
+from halo_forge.problems.registry import is_known_set
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.newer_edits import tasks_of
@@ -59,6 +61,10 @@ def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSp
         if run.prompts is None:
             raise ResultFileError(f"{path} does not say where its problems are; add --prompts")
         refuse_stored_loader(run.prompts)
+        is_name = is_known_set(run.prompts) or run.problems.revision  # only a download has a revision
+        if not is_name and not os.path.exists(local_path(with_home(run.prompts))):
+            advice = "run this in the folder where the run was started, or add --prompts"
+            raise ResultFileError(f"the problems of {path} are not at {quote_path(run.prompts)}; {advice}")
 
     judge = read_record(stored.to_json())
     limits = judge.pop("limits")

@@ -193,8 +193,8 @@ class UpdateOptions(JudgingOptions):
       halo-forge benchmark update results/a.json results/b.json
       halo-forge benchmark update results/ --rejudge --time-limit 10
 
-    Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 samples need the model or could
-    not be judged, 130 stopped.
+    Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 some results were not updated, or
+    samples need the model or could not be judged, 130 stopped.
     """
 
     COMMON = ("prompts", "rejudge")

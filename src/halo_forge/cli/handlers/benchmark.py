@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
-from contextlib import ExitStack
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions, UpdateOptions
@@ -23,7 +24,7 @@ from halo_forge.cli.terminal import (
 )
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
-from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently, ResultFileError, quote_path
+from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently, ResultFileError, UserError, quote_path
 from halo_forge.host import program
 from halo_forge.models.cards import check_launcher
 from halo_forge.report.numbers import NO_ESTIMATE, format_percent
@@ -75,17 +76,34 @@ def update_results(options: UpdateOptions) -> int:
     if not loaded.results:
         raise ResultFileError("no result to update; name a result file, or a folder of them")
 
-    status = 0
-    with ExitStack() as stack:
-        specs = [stack.enter_context(update_spec(result, settings)) for result in loaded.results]  # refuse early
-        for before, spec in zip(loaded.results, specs, strict=True):
-            with stoppable() as cancel, Display(err(), lambda result: None) as display, within(quote_path(before.path)):
-                after = execute(spec, display, cancel)
-            old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
-            rest = ", and not complete" if after.is_partial else ""
-            out().print(f"{quote_path(after.path)}: pass@1 was {old}, and is {new}{rest}", soft_wrap=True)
-            status = status or _exit_status(after)
-    return status
+    # A folder may also have a result that can't be updated, such as one of --tries. It must not hold up the others.
+    status, refusals = 0, []
+    for before in loaded.results:
+        try:
+            status = _update(before, settings) or status
+        except UserError as error:
+            refusals.append(error)
+    if len(refusals) == len(loaded.results):
+        raise refusals[0]
+
+    for refusal in refusals:
+        Display(err())(Note.warning(f"not updated: {refusal}"))
+    return NOT_DONE if refusals else status
+
+
+def _update(before: Result, settings: Mapping[str, Any]) -> int:
+    with (
+        update_spec(before, settings) as spec,
+        stoppable() as cancel,
+        Display(err(), lambda result: None) as display,
+        within(quote_path(before.path)),
+    ):
+        after = execute(spec, display, cancel)
+
+    old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
+    rest = ", and not complete" if after.is_partial else ""
+    out().print(f"{quote_path(after.path)}: pass@1 was {old}, and is {new}{rest}", soft_wrap=True)
+    return _exit_status(after)
 
 
 def merge_results(options: MergeOptions) -> int:
