@@ -65,6 +65,19 @@ def test_the_files_are_in_the_workspace_and_never_in_the_patch(rules: Path, tmp_
     assert (result.passed, result.agent.with_removed_files) == (1, 1)
 
 
+def test_a_skill_counts_by_its_main_file_and_utf_16_is_text(tmp_path: Path) -> None:
+    skill = tmp_path / "rules/.agents/skills/doubling"
+    skill.mkdir(parents=True)
+    (skill / "SKILL.md").write_text(RULES)
+    (skill / "LICENSE.txt").write_text("Nobody opens this file.\n")
+    (tmp_path / "rules/AGENTS.md").write_text("PowerShell has saved this.\n", encoding="utf-16")
+    replies = ["```bash\ncat AGENTS.md .agents/skills/*/SKILL.md\n```", "Done."]
+
+    result = hf.run(lambda _: replies.pop(0), [project("a")], with_files=tmp_path / "rules", output=tmp_path / "r.json")
+    assert result.agent is not None
+    assert result.agent.seen_files == {".agents/skills/doubling/SKILL.md": 1, "AGENTS.md": 0}
+
+
 def test_a_submitted_patch_loses_the_files_too() -> None:
     rules, fix = (f"diff --git a/{path} b/{path}\n+diff --git x\n" for path in ("AGENTS.md", "my/AGENTS.md"))
     problem = load_rows([project("a")], Selection()).problems[0]

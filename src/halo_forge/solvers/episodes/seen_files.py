@@ -9,8 +9,10 @@ import json
 import logging
 import re
 import threading
+from collections.abc import Iterator
 from dataclasses import replace
 
+from halo_forge._util.files import UTF_16_MARKS
 from halo_forge.errors import first_few
 from halo_forge.solvers.conversation import conversation
 from halo_forge.solvers.episodes.parallel import Ask, Play
@@ -22,6 +24,7 @@ from halo_forge.types.project import Tree
 _log = logging.getLogger(__name__)
 
 _FIRST_EPISODES = 3
+_SKILL = "SKILL.md"
 _MAX_LINES = 50  # of a file, evenly spread, that are looked for
 _FRONT_MATTER = re.compile(r"\A---\r?\n.*?\n---\r?\n(?=\s*\S)", re.DOTALL)
 
@@ -31,8 +34,7 @@ class SeenFiles:
 
     def __init__(self, play: Play, added: Tree) -> None:
         self._play = play
-        to_read = (path for path in added.files if path not in added.executable or path.endswith(".md"))
-        self._lines = {path: lines for path in to_read if (lines := _lines_of(added.files[path]))}
+        self._lines = {path: lines for path in _to_read(added) if (lines := _lines_of(added.files[path]))}
         self._unseen = set(self._lines)
         self._episodes = 0
         self._lock = threading.Lock()
@@ -56,11 +58,23 @@ class SeenFiles:
         return replace(sample, episode=replace(sample.episode, seen_files=seen))
 
 
+def _to_read(added: Tree) -> Iterator[str]:
+    """The files that are meant to reach the model. A skill's licence and references are opened only if needed."""
+    skills = tuple(path.removesuffix(_SKILL) for path in added.files if path.endswith(f"/{_SKILL}"))
+    for path in added.files:
+        is_script = path in added.executable and not path.endswith(".md")
+        if path.endswith(f"/{_SKILL}") or not (is_script or path.startswith(skills)):
+            yield path
+
+
 def _lines_of(content: bytes) -> list[str]:
     """The lines to look for; none in a binary file. Programs list a skill's front matter even if it is never used."""
-    if b"\0" in content:
+    # Windows PowerShell saves UTF-16. A program that takes it for UTF-8 sends no readable text.
+    text = content.decode("utf-16" if content.startswith(UTF_16_MARKS) else "utf-8-sig", errors="replace")
+    if "\0" in text:
         return []
-    body = _FRONT_MATTER.sub("", content.decode("utf-8-sig", errors="replace"))
+
+    body = _FRONT_MATTER.sub("", text)
     lines = list(filter(None, map(str.strip, body.splitlines())))
     return lines[:: len(lines) // _MAX_LINES + 1]
 
