@@ -34,8 +34,11 @@ base() {
     grep -o 'xllamacpp>[^;]*' pyproject.toml >llamacpp.txt
     sed -i '/xllamacpp>/d' pyproject.toml
     python3 -m venv /opt/halo-forge
-    pip install hatchling
-    pip install --no-build-isolation '.[pytest]'
+    pip install --no-compile hatchling
+    pip install --no-compile --no-build-isolation '.[pytest]'
+
+    # Each start would otherwise compile what it imports. Most of SciPy's and NumPy's code is tests, which nothing imports.
+    python -m compileall -qq -j 0 -x '/(tests|hatchling|pygments/lexers)/' /opt/halo-forge/lib || true
 }
 
 # PyPI's torch brings gigabytes for GPUs, so it is the second choice.
