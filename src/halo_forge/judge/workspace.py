@@ -10,7 +10,6 @@ from halo_forge.errors import require_linux, reword_options_in_errors
 from halo_forge.sandbox import workspace
 from halo_forge.sandbox.workspace import File, arguments
 from halo_forge.sandbox.workspace.arguments import PathName, Paths
-from halo_forge.tasks.dependencies.python.environment import named_environment
 
 
 class Workspace(workspace.Workspace):
@@ -33,6 +32,7 @@ class Workspace(workspace.Workspace):
         **options: Any,
     ) -> None:
         require_linux()
+        from halo_forge.tasks.dependencies.python.environment import named_environment
         from halo_forge.verifiers.python.interpreter import find_interpreter, own_interpreter  # needs Linux
 
         path = None if python is None else arguments.path_name("python", python)

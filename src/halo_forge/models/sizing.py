@@ -63,12 +63,14 @@ def check_before_download(hub_id: str | None, shortage: Shortage) -> None:
 
     A model that is here is simply tried.
     """
-    if hub_id is None or not_installed(["torch", "transformers"]) or not (missing := hub.missing_bytes(hub_id)):
+    if hub_id is None or not_installed(["torch", "transformers"]):
         return
     limit_openmp_spinning()
     try:
         from halo_forge.models.transformers.describe import describe
     except ImportError:  # it is broken, and the engine says so
+        return
+    if not (missing := hub.missing_bytes(hub_id)):
         return
 
     with tempfile.TemporaryDirectory() as temporary:

@@ -15,7 +15,7 @@ from halo_forge.types.events import Note, NoteKind
 
 def narrowing_note(spec: RunSpec, store: RunStore) -> Iterator[Note]:
     """The note for a command that asks for only a part of the stored run, if that run has a result."""
-    if type(spec) is not RunSpec or not store.files.result.exists():
+    if not spec.policy.is_own_command or not store.files.result.exists():
         return
     output, how = str(store.files.result), "repeat the earlier command"
     if options := _options_of_whole_run(spec, store):

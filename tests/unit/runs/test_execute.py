@@ -434,7 +434,9 @@ def test_a_verifier_that_runs_no_test_has_no_caveat_on_an_expected_output() -> N
 
 @pytest.mark.parametrize("machines", [{"node": 4}, {}])
 def test_a_result_names_a_cluster_only_if_it_has_judged_in_some_session(machines: dict[str, int]) -> None:
-    cluster: Any = SimpleNamespace(tiers={"elsewhere"}, description=lambda: {"machines": machines})
+    cluster: Any = SimpleNamespace(
+        tiers={"elsewhere"}, description=lambda: {"machines": machines}, reset_counts=lambda: None
+    )
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("halo_forge.runs.judging.Judging", partial(Judging, cluster=cluster))
         first, _ = run()
