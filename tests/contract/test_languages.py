@@ -12,7 +12,8 @@ from halo_forge.problems.registry import load_rows
 from halo_forge.training.exporting.rows import _completed_program
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm
 from halo_forge.types.languages import Syntax
-from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS
+from halo_forge.verifiers.names import BUILT_IN_NAMES
+from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS, VERIFIERS
 from halo_forge.verifiers.verdict import judge
 from support.judging import Judges, read_answer
 from support.language_tasks import TASKS
@@ -64,6 +65,11 @@ def test_a_requested_function_needs_no_main(language: Language, judges: Judges) 
     assert not passes(judges, language, PARTS[language].replace("* x", "* y"), prompt=prompt)
     assert not passes(judges, language, "// Nothing {}", prompt=prompt)
     assert not passes(judges, language, PARTS[language], prompt="Write a program that doubles 2, using a function.")
+
+
+@pytest.mark.smoke
+def test_every_verifier_has_its_name_listed_for_other_systems() -> None:
+    assert sorted(BUILT_IN_NAMES) == sorted(VERIFIERS)
 
 
 SHAPES = {

@@ -69,6 +69,18 @@ def test_a_function_that_runs_programs_says_where_to_go(tmp_path: Path, call: st
     assert "SandboxError: running programs needs Linux" in done.stderr.splitlines()[-1]
 
 
+def test_names_are_checked_before_the_image_is_built(tmp_path: Path) -> None:
+    code = """
+from halo_forge.cli.commands.benchmark import RunOptions
+from halo_forge.cli.container import checks, sharing
+from halo_forge.cli.roles import roles_of
+
+shared = sharing.shared_by({"prompts": "humaneval", "model": "smollm2-135m", "verifier": "gccc"}, roles_of(RunOptions))
+checks.check_names(shared, engine=None, has_plugins=False)
+"""
+    assert "did you mean 'gcc'" in elsewhere(tmp_path, "-c", code).stderr.splitlines()[-1]
+
+
 def test_a_wrong_option_gets_one_line(tmp_path: Path) -> None:
     done = elsewhere(tmp_path, "benchmark", "compare", "--nonsense")
     assert (done.returncode, done.stderr.count("\n")) == (2, 1)

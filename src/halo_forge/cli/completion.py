@@ -22,7 +22,7 @@ protocols = _names_in("halo_forge.answers.protocols:PROTOCOLS")
 reasoning_efforts = _names_in("halo_forge.models.base:REASONING_EFFORTS")
 sandboxes = _names_in("halo_forge.sandbox.base:SANDBOX_NAMES")
 trackers = _names_in("halo_forge.report.tracking.base:TRACKERS")
-verifiers = _names_from("halo_forge.verifiers.registry:verifier_names")
+verifiers = _names_from("halo_forge.verifiers.names:verifier_names")
 
 
 def problem_sets() -> list[str]:

@@ -7,14 +7,13 @@ Limits: plug-ins run in this process, so one that never returns or that ends the
 
 from __future__ import annotations
 
-import difflib
 import functools
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from importlib import import_module
-from importlib.metadata import EntryPoint, entry_points
+from importlib.metadata import EntryPoint
 
 from halo_forge import _compat
 from halo_forge.answers.braces import Lexer
@@ -27,6 +26,7 @@ from halo_forge.verifiers import custom
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.compiled import CompiledVerifier, self_test_of
 from halo_forge.verifiers.custom import CustomVerifier
+from halo_forge.verifiers.names import plugins, require_verifier
 from halo_forge.verifiers.python.harness import with_harness
 from halo_forge.verifiers.python.verifier import PythonVerifier
 from halo_forge.verifiers.toolchain import CompiledLanguage, InstalledTools, installed_tools
@@ -184,11 +184,6 @@ def judges_by_program(verifier: Verifier) -> bool:
     return getattr(verifier, "by_program", True) is True  # our own verifiers lack the attribute
 
 
-def verifier_names() -> list[str]:
-    """The names of all verifiers, including plug-ins."""
-    return sorted({*VERIFIERS, *_plugins()})
-
-
 def open_program_verifier(name: str, context: JudgeContext) -> Verifier:
     """The verifier called `name`, for single programs. `halo_forge.tasks.registry` handles trees of files.
 
@@ -197,17 +192,4 @@ def open_program_verifier(name: str, context: JudgeContext) -> Verifier:
     if name in VERIFIERS:
         return VERIFIERS[name](context)
     require_verifier(name)
-    return PluginVerifier(_plugins()[name], context)
-
-
-def require_verifier(name: str) -> None:
-    """Raise `ToolchainError` unless a verifier has this name."""
-    if name in verifier_names():
-        return
-    suggestions = difflib.get_close_matches(name, verifier_names(), n=1)
-    hint = f"did you mean '{suggestions[0]}'? " if suggestions else ""
-    raise ToolchainError(f"unknown verifier '{name}': {hint}there are {', '.join(verifier_names())}")
-
-
-def _plugins() -> dict[str, EntryPoint]:
-    return {entry_point.name: entry_point for entry_point in entry_points(group="halo_forge.verifiers")}
+    return PluginVerifier(plugins()[name], context)

@@ -21,7 +21,7 @@ from halo_forge.models.remote.keys import check_keys
 from halo_forge.models.remote.local_models import models_at
 from halo_forge.models.remote.services import SERVICES, named_service
 from halo_forge.problems import hub, registry
-from halo_forge.verifiers.registry import require_verifier
+from halo_forge.verifiers.names import require_verifier
 
 
 def check_names(shared: Shared, *, engine: str | None, has_plugins: bool) -> None:

@@ -34,7 +34,8 @@ from halo_forge.tasks.registry import open_verifier
 from halo_forge.types.languages import Language
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.registry import AUTO, CUSTOM, DEFAULT_JUDGES, verifier_names
+from halo_forge.verifiers.names import verifier_names
+from halo_forge.verifiers.registry import AUTO, CUSTOM, DEFAULT_JUDGES
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")  # 12.2.0, or 21
 _MIN_LABEL_WIDTH = len("engine transformers")
