@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import signal
 import threading
@@ -223,7 +224,7 @@ def test_a_suite_ranks_programs_and_a_file_needs_only_a_command(halo: CommandLin
         (halo.directory / "s.toml").write_text("\n".join(['benchmarks = ["problems.jsonl"]', *prices, *rows]))
         answer = halo("benchmark", "suite", "s.toml", "--output", "out")
     assert answer.status == 0, answer.err
-    ranked = [line for line in answer.out.splitlines() if line.startswith("tiny in") and "%" in line]
+    ranked = [line for line in answer.out.splitlines() if re.match(r"tiny in \w+ +[\d.]+%", line)]
     assert ("tiny in coder" in ranked[0], "100.0%" in ranked[0], "tiny in idle" in ranked[1]) == (True, True, True)
     assert ("tokens in per episode" in answer.out, "cost per episode" in answer.out) == (True, True)
     models = hf.compare([halo.directory / "out"]).trade_offs

@@ -55,7 +55,8 @@ def ranking_headline(compared: Comparison | Leaderboard) -> str:
     """One sentence with the first model, and the others that could be as good."""
     ranking, (first, *others) = compared.ranking, leaders(compared)
     results = [row.result for part in compared.parts for row in part.rows]
-    measure = "" if (compared.k, compared.tries) == (1, 1) else f" at {compared.measure()}"
+    is_plain = compared.k == 1 and all(result.max_tries == 1 for result in results) and compared.tries == 1
+    measure = "" if is_plain else f" at {compared.measure()}"  # results with tries have two rates
     score = format_percent(ranking[first].mean) + measure + within_limit(results)
     subject = first if len(ranking) == len(compared.models) else f"Of the {len(ranking)} ranked models, {first}"
 
