@@ -110,11 +110,8 @@ def outcome_chart(bars: Mapping[str, Counter[Outcome]]) -> Markup:
         top, x = number * _BAR_ROW_HEIGHT, 0.0
         label = name if len(name) <= _LONGEST_LABEL else f"{name[: _LONGEST_LABEL - 1]}…"
         body.append(_text(0, top + 14, label, "label"))
-        body.append(
-            _text(
-                _WIDTH, top + 14, f"{counts.total():,} {'sample' if counts.total() == 1 else 'samples'}", "tick", "end"
-            )
-        )
+        noun = "sample" if counts.total() == 1 else "samples"  # `pluralise` has no thousands separator
+        body.append(_text(_WIDTH, top + 14, f"{counts.total():,} {noun}", "tick", "end"))
         for outcome, count in counts.items():
             width = _WIDTH * count / counts.total()
             share = count / counts.total()
