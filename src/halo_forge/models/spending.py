@@ -23,6 +23,7 @@ from halo_forge.types.usage import NO_TOKENS, Charge, Spent, Usage
 _POLL_S = 0.02  # the servers of one run have an event loop each, so they can share no condition
 _FAR_BELOW = 0.5  # of the limit
 _MARGIN, _ENOUGH_ANSWERS = 2, 16  # a multiple of the longest answer, which is higher while there are fewer answers
+_HIDDEN_TOKENS_PER_S = 300  # several times the usual speed of the services that hide a model's thinking
 _AT_ONCE_S = (0.25, 2.0)  # an error comes at once if it is quicker than any answer, within these bounds
 
 
@@ -134,10 +135,16 @@ class Spending:
             self._running.remove(booking)
             self._charge(Charge(booking.id, usage, is_estimate))
 
-    def settle_broken(self, booking: Booking, seen_tokens: int) -> None:
-        """Close a booking that gets no counts. The model may have thought unseen, and may have written on."""
-        tokens = max(_MARGIN * seen_tokens, self._answers.cautious_tokens(booking.seconds))
-        self.settle(booking, booking.usage_with(tokens), is_estimate=True)
+    def settle_broken(self, booking: Booking, seen_tokens: int, *, stopped_answers: int = 0) -> None:
+        """Close a booking that gets no counts. The model may have thought unseen, and may have written on.
+
+        `stopped_answers` counts the answers that have most likely ended with the request, so that its time limits them.
+        """
+        unseen = self._answers.cautious_tokens(booking.seconds)
+        if stopped_answers and unseen == math.inf:
+            by_time = stopped_answers * _HIDDEN_TOKENS_PER_S * booking.seconds
+            unseen = max(by_time, _MARGIN * self._answers.longest)
+        self.settle(booking, booking.usage_with(max(_MARGIN * seen_tokens, unseen)), is_estimate=True)
 
     def note_answer(self, booking: Booking, tokens: int) -> None:
         with self._lock:

@@ -7,6 +7,7 @@ import os
 import random
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from statistics import fmean
@@ -14,10 +15,12 @@ from statistics import fmean
 import pytest
 
 from halo_forge.comparison import side_by_side
+from halo_forge.errors import Cancelled
 from halo_forge.models.remote import engine
 from halo_forge.models.remote.http import RetryPolicy
+from halo_forge.runs.execute import execute
 from halo_forge.types.events import Progress
-from support.running import RIGHT, read_json, read_lines, refusal, run, write_problems
+from support.running import RIGHT, Events, read_json, read_lines, refusal, run, spec, write_problems
 from support.serving import Act, Body, End, delta, error, prompt_of, serving, stream
 
 pytestmark = [pytest.mark.usefixtures("folder"), pytest.mark.slow]
@@ -119,6 +122,31 @@ def test_our_own_time_out_is_paid_however_soon_it_comes(monkeypatch: pytest.Monk
     with serving(lambda *_: SILENT) as server:
         result, _ = run(model=server.url, samples=1, limit=1, max_tokens=2000, max_cost=0.5, **PRICES)
     assert result.spending.estimated == 0.4
+
+
+@pytest.mark.parametrize(("status", "is_finished"), [(502, True), (504, False)])
+def test_a_slow_error_costs_its_token_limit_only_if_it_is_a_time_out(status: int, is_finished: bool) -> None:
+    failure = replace(error(status, "no answer"), after_s=0.3)
+    with serving(lambda number, _: failure if number < 2 else answered()) as server:
+        result, _ = run(model=server.url, samples=2, limit=1, concurrency=1, max_cost=5, **PRICES)
+    assert (result.spending.estimated > 0, result.samples.total == 2) == (True, is_finished)
+
+
+def test_a_run_that_is_stopped_before_its_first_answer_resumes_with_the_same_limit() -> None:
+    stop = threading.Event()
+
+    def silent_until_stopped(number: int, body: Body) -> Act:
+        if stop.is_set():
+            return answered()
+        stop.set()
+        return SILENT
+
+    settings = {"samples": 2, "limit": 1, "concurrency": 1, "max_cost": 3, **PRICES}
+    with serving(silent_until_stopped) as server:
+        with suppress(Cancelled):
+            execute(spec(model=server.url, **settings), Events(), stop)
+        result, _ = run(model=server.url, **settings)
+    assert (result.spending.estimated > 0, result.samples.total) == (True, 2)
 
 
 def test_answers_that_were_drawn_again_get_a_warning_also_after_resuming() -> None:

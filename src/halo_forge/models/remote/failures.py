@@ -251,6 +251,11 @@ def may_be_billed(failure: Failure, *, at_once: bool) -> bool:
     return not (at_once or failure.busy or isinstance(failure, NotSent))
 
 
+def is_server_error(failure: Failure) -> bool:
+    """Whether the server reports that it has failed. After a time-out, in contrast, the model may still be writing."""
+    return (failure.status or 0) >= 500 and failure.status not in _TIMEOUT_STATUSES
+
+
 def is_throttling(failure: Failure) -> bool:
     """nginx throttles with HTTP 503, unless it is configured otherwise."""
     return failure.status in (429, 503) or (isinstance(failure, TransientError) and failure.busy)

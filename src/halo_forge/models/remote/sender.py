@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
@@ -12,7 +13,7 @@ from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.remote import servers
 from halo_forge.models.remote.cache_marks import CacheMarks
 from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
-from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, may_be_billed
+from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_server_error, may_be_billed
 from halo_forge.models.remote.http import Backoff, Reader, ServerClient
 from halo_forge.models.remote.listed_prices import with_listed_cost
 from halo_forge.models.remote.refusals import RefusalTest
@@ -121,32 +122,37 @@ class Sender:
         url = f"{self.client.root if api.is_ollama_native else self.client.base}{api.value}"
         await self.spending.book(booking, len(request.prompt.messages))
 
-        is_broken = True  # also if it is cancelled
+        is_broken, stopped_answers = True, 0
         try:
             answer = await self.client.request_once(url, body, reader, as_anthropic=api is Api.MESSAGES)
         except (RequestRejected, TransientError) as failure:
             is_broken = failure.has_broken_off = may_be_billed(
                 failure, at_once=self.spending.has_ended_at_once(booking)
             )
+            stopped_answers = request.count if is_server_error(failure) else 0
             raise
         except ModelError:  # a certificate or a proxy has kept it from the server
             is_broken = False
+            raise
+        except asyncio.CancelledError:  # most services stop when their stream is closed
+            stopped_answers = request.count if body.get("stream") else 0
             raise
         else:
             is_broken = False
             return answer
         finally:
-            self._settle(booking, reader, is_broken=is_broken)
+            self._settle(booking, reader, stopped_answers, is_broken=is_broken)
 
     def _booking(self, request: Request, max_tokens: int | None) -> Booking:
         prompt = self.limits.estimated_tokens(request.prompt)
         limit = max_tokens or tokens_left(request.prompt, self.settings, self.fmt.style)
         return Booking(Usage(prompt, request.count * limit, cache_write=prompt), self._priced)
 
-    def _settle(self, booking: Booking, reader: _PaidReader[T], *, is_broken: bool) -> None:
+    def _settle(self, booking: Booking, reader: _PaidReader[T], stopped_answers: int, *, is_broken: bool) -> None:
         usage = reader.usage
         if is_broken and not reader.has_counts:
-            self.spending.settle_broken(booking, seen_tokens=(usage or Usage()).completion or 0)
+            seen_tokens = (usage or Usage()).completion or 0
+            self.spending.settle_broken(booking, seen_tokens, stopped_answers=stopped_answers)
         elif usage is None:
             self.spending.settle(booking)
         else:
