@@ -14,7 +14,10 @@ def only_defines(tree: ast.Module | None) -> bool:
 
 
 def functions_to_call(tree: ast.Module | None, guess: str, prompt: str) -> list[str]:
-    """`guess` if the answer defines it, and then the outermost function: the last one that no other uses."""
+    """`guess` if the answer defines it, and then the outermost function: the last one that no other uses.
+
+    If the prompt has the signature of `guess` as code, a wrapper that it does not ask for can't correct that function.
+    """
     top = [] if tree is None else tree.body
     bodies = (node.body if isinstance(node, ast.ClassDef) and node.name == "Solution" else [node] for node in top)
     defined = {node.name: node for body in bodies for node in body if isinstance(node, ast.FunctionDef)}
@@ -24,8 +27,13 @@ def functions_to_call(tree: ast.Module | None, guess: str, prompt: str) -> list[
     functions = {name: node for name, node in defined.items() if _takes_and_returns(node)} or defined
     parts = ((name, part) for name, node in functions.items() for part in ast.walk(node))
     used = {other for name, part in parts if (other := getattr(part, "id", getattr(part, "attr", name))) != name}
-    outermost = sorted((name for name in functions if name not in used), key=re.findall(r"\w+", prompt).__contains__)
-    return list(dict.fromkeys([*({guess} & {*defined, *assigned}), *outermost[-1:]])) or [guess]
+    words = set(re.findall(r"\w+", prompt))
+    outermost = sorted((name for name in functions if name not in used), key=words.__contains__)[-1:]
+
+    if guess not in {*defined, *assigned}:
+        return outermost or [guess]
+    has_signature = f"`{guess}(" in prompt
+    return [guess, *(name for name in outermost if name != guess and (name in words or not has_signature))]
 
 
 def _takes_and_returns(function: ast.FunctionDef) -> bool:

@@ -462,6 +462,12 @@ def test_without_a_stated_name_the_outermost_function_is_called(judge: Judge, pr
         assert scores(judge, copy, right, right.replace("* 2", "* 3")) == [1, 0]
 
 
+@pytest.mark.parametrize(("prompt", "score"), [("Write `evens(xs)`.", 0), ("Use `evens(xs)` to write `count`.", 1)])
+def test_a_wrapper_corrects_a_function_with_a_signature_only_on_request(judge: Judge, prompt: str, score: int) -> None:
+    answer = "def evens(xs): return [x for x in xs if x % 2 == 0]\ndef count(xs): return len(evens(xs))\n"
+    assert scores(judge, row(prompt, [[1, 2]], 1, "args"), answer) == [score]
+
+
 def test_a_program_is_judged_by_its_output_though_the_prompt_mentions_its_function(judge: Judge) -> None:
     assert scores(judge, row("print f(n) for n = 3", "", "9"), f"{FUNCTION}print(f(3))") == [1]
     assert scores(judge, row("read n, and print f(n)", "3", "9"), f"{FUNCTION}print(f(2))") == [0]
