@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from halo_forge.answers.extract import extract_program
+from halo_forge.answers.extract import extract_program, program_digest
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.verdict import judge
 from support.judging import Judges
@@ -223,6 +223,104 @@ GIVEN = Problem("p", "", Language.PYTHON, tests="first(9)", preamble="def is_bad
 )
 def test_what_follows_a_whole_answer_is_left_out(problem: Problem, answer: str, later: str) -> None:
     assert extract_program(problem, sample_of(problem.language, answer, later)) == answer
+
+
+STD_MAIN = "#include <algorithm>\nusing namespace std;\nint main() {\n    int a = 1, b = 2;\n    CALL;\n}\n"
+SWAP = "template <class T>\nvoid swap(T& a, T& b) {\n    T old = a;\n    a = b;\n    b = old;\n}\n"
+RUST_FIRST = "fn first(v: &[i32]) -> Option<i32> {\n    v.first().copied()\n}\n"
+OPTION = "pub enum Option<T> {\n    None,\n    Some(T),\n}\n"
+
+
+@pytest.mark.parametrize(
+    ("problem", "answer", "explanation"),
+    [
+        (request(Language.CPP, "program"), STD_MAIN.replace("CALL", "swap(a, b)"), SWAP),
+        (
+            Problem("p", "", Language.CPP, cases=(Case("", "2"),)),
+            "#include <cstdio>\n" + STD_MAIN.replace("CALL", 'printf("%d", max(a, b))'),
+            "template <class T>\nconst T& max(const T& a, const T& b) {\n    return a < b ? b : a;\n}\n",
+        ),
+        (Problem("p", "", Language.RUST, tests="fn main() { assert_eq!(first(&[2]), Some(2)); }"), RUST_FIRST, OPTION),
+        (
+            request(Language.RUST),
+            "fn parse(s: &str) -> Result<i32, std::num::ParseIntError> {\n    Ok(s.parse::<i32>()?)\n}\n",
+            "enum Result<T, E> {\n    Ok(T),\n    Err(E),\n}\n",
+        ),
+        (
+            request(Language.RUST, "program"),
+            '#[derive(Default)]\nstruct Point { x: i32 }\nfn main() {\n    println!("{}", Point::default().x);\n}\n',
+            "impl Default for Point {\n    fn default() -> Self {\n        Point { x: 0 }\n    }\n}\n",
+        ),
+        (
+            request(Language.JAVA, "program"),
+            "public class Main {\n  public static void main(String[] args) {\n"
+            "    Runnable task = () -> {};\n    new Thread(task).start();\n  }\n}\n",
+            "public interface Runnable {\n    void run();\n}\n",
+        ),
+        (
+            Problem("p", "", Language.JAVASCRIPT, tests="if (!(copy(new Date(0)) instanceof Date)) throw 1;"),
+            "function copy(x) {\n  return structuredClone(x);\n}\n",
+            "function structuredClone(x) {\n  return JSON.parse(JSON.stringify(x));\n}\n",
+        ),
+    ],
+    ids=["swap", "max", "Option", "Result", "a derived trait", "Runnable", "a polyfill"],
+)
+def test_a_later_block_that_explains_the_library_breaks_nothing(
+    judges: Judges, problem: Problem, answer: str, explanation: str
+) -> None:
+    verifier = judges.verifier(problem.language, Limits())
+    verdict = judge(verifier, problem, sample_of(problem.language, answer, explanation))
+    assert verdict.passed, verdict.detail
+
+
+@pytest.mark.parametrize(
+    ("language", "first", "helper"),
+    [
+        (Language.CPP, "int four() {\n    return twice(2);\n}\n", f"int twice(int n) {BODY}"),
+        (Language.CPP, "int twice(int n);\nint four() {\n    return twice(2);\n}\n", f"int twice(int n) {BODY}"),
+        (Language.CPP, "struct Box {\n    int twice(int n);\n};\nint main() {\n}\n", f"int Box::twice(int n) {BODY}"),
+        (Language.C, "int four(void) {\n    return twice(2);\n}\n", f"int twice(int n) {BODY}"),
+        (Language.JAVASCRIPT, "function four() {\n  return twice(2);\n}\n", f"function twice(n) {SCRIPT_BODY}"),
+    ],
+    ids=["a call", "a prototype", "a declared method", "a call in C", "a call in a script"],
+)
+def test_a_broken_helper_in_a_later_block_is_not_left_to_the_library(
+    judges: Judges, language: Language, first: str, helper: str
+) -> None:
+    sample = sample_of(language, first, helper, total=BROKEN)
+    assert judge(judges.verifier(language, Limits()), request(language), sample).outcome is Outcome.COMPILE_ERROR
+
+
+def test_an_answer_with_an_explanation_shares_no_verdict_with_the_same_code_in_one_block() -> None:
+    problem, apart = request(Language.RUST), sample_of(Language.RUST, RUST_FIRST, OPTION)
+    together = sample_of(Language.RUST, str(extract_program(problem, apart)))
+
+    assert extract_program(problem, together) == extract_program(problem, apart)
+    assert program_digest(problem, together) != program_digest(problem, apart)
+
+
+GCD = "int gcd(int a, int b) {\n    return b ? gcd(b, a % b) : a;\n}\n"
+MODULO = "int mod(int a, int b) {\n    while (a >= b) a -= b;\n    return SUM;\n}\n"
+GCD_WITH_HELPER = MODULO + GCD.replace("a % b", "mod(a, b)")
+LONG_PROGRAM = "int main() {\n" + "    values.push_back(SUM);\n" * 12 + "}\n"
+SHORT_PROGRAM = 'int main() {\n    for (int a = 0, b = 1; a < 40; swap(a, b), b += a) printf("%d ", a);\n}\n'
+
+
+@pytest.mark.parametrize(
+    ("draft", "later", "is_version"),
+    [
+        (LONG_PROGRAM, SHORT_PROGRAM, True),
+        (LONG_PROGRAM.replace("SUM", "SUM" + " + n" * 20), SHORT_PROGRAM, False),
+        (GCD_WITH_HELPER, GCD, True),
+        (GCD_WITH_HELPER, MODULO.replace("SUM", "a"), False),
+        (MODULO.replace("int a, int b", "a, b"), GCD, True),
+        (MODULO.replace("int a, int b", "int x, int y"), GCD, False),
+    ],
+    ids=["a shorter program", "a far shorter one", "no helper", "only the helper", "a new name", "another function"],
+)
+def test_a_final_version_replaces_a_larger_draft(draft: str, later: str, is_version: bool) -> None:
+    program = extract_program(request(Language.CPP), sample_of(Language.CPP, draft, later, total="unknown + n"))
+    assert (program == later) is is_version, program
 
 
 @pytest.mark.parametrize(("dropped", "is_replaced"), [("reset", True), ("get", False), ("__len__", False)])

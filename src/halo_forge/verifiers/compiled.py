@@ -22,7 +22,7 @@ from pathlib import Path
 
 from halo_forge._util.image_parts import parts_with, require_parts
 from halo_forge._util.verbose import show_once
-from halo_forge.answers.extract import Refusal, extract_program
+from halo_forge.answers.extract import Refusal, extract_program, without_later_definitions
 from halo_forge.answers.requested_part import has_loose_methods, needs_no_main
 from halo_forge.errors import JudgeError, ToolchainError, convert_errors, quote
 from halo_forge.sandbox.base import RESULT_FD, RESULT_PATH, Command, ResourceLimits
@@ -226,13 +226,19 @@ class CompiledVerifier:
             return self._second_tries[key]
 
     def _verify(self, problem: Problem, sample: Sample) -> Verdict:
-        builder = VerdictBuilder(sample)
         code = extract_program(problem, sample)
         if isinstance(code, Refusal):
-            return builder.build(code.outcome, compiled=False, detail=code.detail)
-        if problem.test_style is TestStyle.PROGRAM:
-            return self._verify_with_tests(problem, sample, code)
+            return VerdictBuilder(sample).build(code.outcome, compiled=False, detail=code.detail)
 
+        verify = self._verify_with_tests if problem.test_style is TestStyle.PROGRAM else self._verify_program
+        verdict = verify(problem, sample, code)
+        if verdict.passed or (shorter := without_later_definitions(problem, sample, code)) is None:
+            return verdict
+        second = verify(problem, sample, shorter)
+        return second if second.passed else verdict
+
+    def _verify_program(self, problem: Problem, sample: Sample, code: str) -> Verdict:
+        builder = VerdictBuilder(sample)
         toolchain = self.toolchains[problem.language]
         spec, is_interactive = toolchain.spec, problem.test_style is TestStyle.INTERACTIVE
         source = spec.complete(problem.program_of(code, sample.form))

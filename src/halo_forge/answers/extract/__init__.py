@@ -131,23 +131,41 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
         return sample.text if sample.text.strip() else Refusal(Outcome.NO_CODE, "no code in the answer")
     if sample.form is SampleForm.COMPLETION:
         return trim_completion(problem, without_special_tokens(sample.text, problem.language))
-    arguments = (
-        sample.text,
-        ExpectedProgram(
-            problem.language,
-            problem.entry_point,
-            problem.tests,
-            gives_input(problem),
-            request_of(problem),
-            problem.preamble,
-        ),
-    )
+    arguments = (sample.text, _expected_by(problem))
     if getattr(_last_extraction, "arguments", None) != arguments:
         _last_extraction.arguments, _last_extraction.code = arguments, _extract(*arguments)
     code: str | None = _last_extraction.code
     if code is None:
         return Refusal(Outcome.NO_CODE, THINKING_CUT if is_only_reasoning(sample.text) else "no code in the answer")
     return without_broken_rest(problem, code)
+
+
+def _expected_by(problem: Problem) -> ExpectedProgram:
+    return ExpectedProgram(
+        problem.language,
+        problem.entry_point,
+        problem.tests,
+        gives_input(problem),
+        request_of(problem),
+        problem.preamble,
+    )
+
+
+def without_later_definitions(problem: Problem, sample: Sample, program: str) -> str | None:
+    """The sample's `program` without the definitions that it took from later blocks; ``None`` if it took none.
+
+    Such a block may only show how the library defines ``swap`` or ``Option``, and only the toolchain can tell. It is
+    also ``None`` where a definition that is really needed would not be missed, because that would hide a broken one.
+    """
+    if sample.form is not SampleForm.SOLUTION or sample.text.count("```") <= 2:
+        return None
+    expected, language = _expected_by(problem), problem.language
+    is_only_compiled = expected.request is not None
+    if language is Language.PYTHON or (is_only_compiled and (language.info.main is None or language is Language.C)):
+        return None  # Python's built-in names are known, and a compiler checks no calls of a script or of C
+
+    shorter = _extract(sample.text, expected._replace(trusts_library=True))
+    return None if shorter == program else shorter
 
 
 def program_digest(problem: Problem, sample: Sample) -> str | None:
@@ -172,5 +190,6 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
     if problem.language_is_inferred:  # a code block's label may show that the language is another
         whole_answer_matters |= "```" in sample.text and labelled_language(sample.text) is not problem.language
     answer = sample.text if whole_answer_matters or problem.other_readings else ""
+    answer = answer or without_later_definitions(adapted_problem, sample, program) or ""
     text = f"{sample.form} {len(problem.id)} {len(program)} {problem.id}{program}{answer}{''.join(left_out)}"
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:32]

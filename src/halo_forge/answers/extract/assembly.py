@@ -28,6 +28,8 @@ def assemble(
     tested_names: Collection[str] | None,
     further: Collection[TopLevel] = (),
     given_names: Collection[str] = (),
+    *,
+    trusts_library: bool = False,
 ) -> list[TopLevel]:
     """The pieces of the program, in the order of the answer.
 
@@ -35,13 +37,14 @@ def assemble(
         tested_names: what the tests call; ``None`` if the program is only compiled.
         further: blocks that belong to the program if they build on it, even if nothing uses them.
         given_names: what the problem defines for the answer. A later block only imitates that for an example.
+        trusts_library: leave to the library what only later blocks define, unless the program itself declares it.
     """
     position = blocks.index(chosen)
     nearest_first = [*reversed(range(position)), *range(position + 1, len(blocks))]
     pseudo_code = PSEUDO_CODE[chosen.code.language.info.syntax]
     unused = [index for index in nearest_first if not pseudo_code.search(blocks[index].code.masked)]
 
-    program = _Program(tested_names, given_names, has_imports=chosen.has(Kind.IMPORT))
+    program = _Program(tested_names, given_names, trusts_library, has_imports=chosen.has(Kind.IMPORT))
     program.add(position, _corrected(chosen, blocks[position + 1 :], tested_names))
     has_grown = True
     while has_grown:
@@ -62,6 +65,7 @@ class _Program:
 
     tested_names: Collection[str] | None
     given_names: Collection[str]
+    trusts_library: bool
     has_imports: bool  # whether the chosen block has its own
     pieces: dict[int, TopLevel] = field(default_factory=dict)
     _keys: set[str] = field(default_factory=set)
@@ -127,6 +131,9 @@ class _Program:
 
     def _is_asked_for(self, part: Part) -> bool:
         """Whether a part after the program is missing. A member that the program does not name is only a suggestion."""
+        is_declared = any(key in self._prototypes or "::" in key for key in part.keys)  # a class declares Box::set
+        if self.trusts_library and not is_declared:
+            return False
         if part.kind is Kind.MEMBER:
             own_names = (re.findall(r"\w+", key.partition("(")[0])[-1:] for key in part.keys)  # set in Box::set(int)
             return self._is_missing(part) and any(self._words.intersection(name) for name in own_names)

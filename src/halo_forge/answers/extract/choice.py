@@ -27,6 +27,7 @@ from halo_forge.types.languages import Language, Syntax
 _BARE_FUNCTION_BODY = re.compile(r"\A[ \t]+\S|^(?:return|yield)\b", re.M)  # a function's body without its def line
 _MAX_CANDIDATES = 20  # limits the time, because each candidate is compared with all earlier blocks
 _MAX_BLOCKS = 50  # on each side of the chosen block; limits the time, because blocks are compared in pairs
+_TINY_SIZE = 40  # of `TopLevel.size`: a program below it does little more than print a line
 MAX_TEST_CHARS = 100_000  # characters that are searched for the tested names; longer tests only have more data
 _CALLED = re.compile(r"(?<![\w$])([A-Za-z_$][\w$]*+)[ \t]*+\(|(?<=\)\.)(\w+)")  # f(…), and Solution().f
 _METHOD = re.compile(r"^[ \t]*+def[ \t]+\w+\(self\b", re.M)
@@ -54,6 +55,7 @@ class ExpectedProgram(NamedTuple):
         has_input: whether a whole program gets input.
         request: what the prompt asks for, if the program is only compiled; ``None`` if it is tested.
         preamble: the code that runs before the answer.
+        trusts_library: whether a name that only a later block defines is expected to come from the library.
     """
 
     language: Language
@@ -62,6 +64,7 @@ class ExpectedProgram(NamedTuple):
     has_input: bool = True
     request: Request | None = None
     preamble: str | None = None
+    trusts_library: bool = False
 
 
 def gives_input(problem: Problem) -> bool:
@@ -87,7 +90,7 @@ def choose(blocks: list[Block], expected: ExpectedProgram, worst: Fit, own_files
     elif expected.request is None:
         pieces = _tested_program(codes, expected)
     else:
-        pieces = _untested_program(codes, expected.request)
+        pieces = _untested_program(codes, expected.request, trusts_library=expected.trusts_library)
 
     if any(piece.code not in codes for piece in pieces):  # some code was replaced or left out
         return without_unused_imports(link(pieces, own_files), language)
@@ -119,10 +122,12 @@ def _tested_program(codes: list[Code], expected: ExpectedProgram) -> list[TopLev
     start = max(0, chosen - _MAX_BLOCKS)
     blocks = [TopLevel(code) for code in codes[start : chosen + _MAX_BLOCKS]]
     given_names = Code((expected.preamble or "")[:MAX_TEST_CHARS], expected.language).provided
-    return assemble(blocks, blocks[chosen - start], tested_names, given_names=given_names)
+    return assemble(
+        blocks, blocks[chosen - start], tested_names, (), given_names, trusts_library=expected.trusts_library
+    )
 
 
-def _untested_program(codes: list[Code], request: Request) -> list[TopLevel]:
+def _untested_program(codes: list[Code], request: Request, *, trusts_library: bool) -> list[TopLevel]:
     longest = set(sorted(codes, key=lambda code: len(code.text))[-2 * _MAX_BLOCKS :])
     all_blocks = [TopLevel(code) for code in codes if code in longest]
     blocks = [block for block in all_blocks if not _is_example(block, all_blocks, request)] or all_blocks
@@ -137,10 +142,13 @@ def _untested_program(codes: list[Code], request: Request) -> list[TopLevel]:
         whole = [block for block in candidates if block.definitions and is_large_enough(block, largest)]
         largest = max(whole, key=lambda block: block.size, default=largest)
     chosen = _corrected_by(_last_version(largest, candidates), candidates)
+    if trusts_library:  # the largest block may only explain a name that an earlier one uses
+        earlier = candidates[: candidates.index(chosen)]
+        chosen = next((block for block in earlier if block.definitions and block.needs & chosen.definitions), chosen)
 
     # After a whole program, further code is only a suggestion.
     further = [] if chosen.has_main else [block for block in candidates if _may_extend(block, request)]
-    return assemble(blocks, chosen, None, further)
+    return assemble(blocks, chosen, None, further, trusts_library=trusts_library)
 
 
 def _is_data(code: Code) -> bool:
@@ -171,15 +179,33 @@ def _may_extend(block: TopLevel, request: Request) -> bool:
 def _last_version(largest: TopLevel, blocks: list[TopLevel]) -> TopLevel:
     """The last complete block that may replace the largest one, or else the largest one."""
     for index, block in reversed(list(enumerate(blocks))):
-        is_other_program = block.has_main and largest.has_main and block.needs.isdisjoint(largest.code.defined)
-        is_version = block.definitions >= largest.definitions or is_other_program
-        if not largest.code.closed:  # the token limit has cut it, so an earlier version stands, whatever its size
-            is_version |= bool(block.definitions & largest.definitions)
-        elif not is_large_enough(block, largest):
-            continue
-        if is_version and not is_incomplete(block.code, None, (earlier.code for earlier in blocks[:index])):
+        earlier = (other.code for other in blocks[:index])
+        if _is_version(block, largest) and not is_incomplete(block.code, None, earlier):
             return block
     return largest
+
+
+def _is_version(block: TopLevel, largest: TopLevel) -> bool:
+    """Whether a block does the job of the largest one, and is no stub."""
+    stands_alone = block.needs.isdisjoint(largest.code.defined)
+    is_other_program = block.has_main and largest.has_main and stands_alone
+    has_all_names = block.definitions >= largest.definitions
+    if not largest.code.closed:  # the token limit has cut it, so an earlier version stands, whatever its size
+        return is_other_program or has_all_names or bool(block.definitions & largest.definitions)
+    if is_other_program:
+        return is_large_enough(block, largest) or block.size >= max(_TINY_SIZE, largest.size / 10)
+    if has_all_names:
+        return is_large_enough(block, largest)
+    return stands_alone and _is_rewritten_function(block, largest)
+
+
+def _is_rewritten_function(block: TopLevel, draft: TopLevel) -> bool:
+    """Whether a block is the draft's one outermost function again, without its helpers or under another name."""
+    old, new = draft.outermost_function, block.outermost_function
+    if old is None or new is None or draft.has_main or block.has_main or draft.needs & block.definitions:
+        return False
+    is_renamed = len(draft.definitions) == 1 and new.code.takes_parameters_of(old.code)
+    return (new.keys == old.keys or is_renamed) and is_large_enough(block, TopLevel(old.code))
 
 
 def _corrected_by(block: TopLevel, blocks: list[TopLevel]) -> TopLevel:

@@ -220,9 +220,18 @@ class Code:
         """Whether this function has as many parameters as `other`, an older function of the same name."""
         return other is not None and self._parameter_count() == other._parameter_count()
 
-    def _parameter_count(self) -> int:
+    def takes_parameters_of(self, other: Code) -> bool:
+        """Whether this function has the same parameters as `other`, which has some. It may add their types."""
+        words = set(_WORD.findall(other._parameters)) - {"void"}
+        return bool(words) and words <= set(_WORD.findall(self._parameters)) and self.can_replace(other)
+
+    @property
+    def _parameters(self) -> str:
         signature = re.search(rf"\b{re.escape(self.name or '')}\b[^(\n]{{0,100}}\(([^()]*)\)", self.masked)
-        return len(signature[1].split(",")) if signature and signature[1].strip() else 0
+        return signature[1].strip() if signature else ""
+
+    def _parameter_count(self) -> int:
+        return len(self._parameters.split(",")) if self._parameters else 0
 
     def parts(self) -> list[Code]:
         """The code split into its top-level functions, classes and statements, each with its decorators."""

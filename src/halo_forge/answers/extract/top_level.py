@@ -113,6 +113,16 @@ class TopLevel:
         return sum(len(_FRAME.sub("", part.code.masked)) for part in self.parts if part.kind is not Kind.IMPORT)
 
     @cached_property
+    def outermost_function(self) -> Part | None:
+        """The function that no other one uses, if the block has only that, its helpers and imports."""
+        parts = [part for part in self.parts if part.kind is not Kind.IMPORT]
+        if not all(part.is_function for part in parts):
+            return None
+        used = {name for part in parts for name in part.code.free_names - part.names}
+        outermost = [part for part in parts if part.names.isdisjoint(used)]
+        return outermost[0] if len(outermost) == 1 else None
+
+    @cached_property
     def has_main(self) -> bool:
         main = self.code.language.info.main or "main"
         return main in self.code.defined or re.search(rf"\b(?:void|int) {main}\(", self.code.masked) is not None
