@@ -258,12 +258,14 @@ OPTION = "pub enum Option<T> {\n    None,\n    Some(T),\n}\n"
             "public interface Runnable {\n    void run();\n}\n",
         ),
         (
-            Problem("p", "", Language.JAVASCRIPT, tests="if (!(copy(new Date(0)) instanceof Date)) throw 1;"),
-            "function copy(x) {\n  return structuredClone(x);\n}\n",
-            "function structuredClone(x) {\n  return JSON.parse(JSON.stringify(x));\n}\n",
+            request(Language.JAVA, "class"),
+            "import java.util.*;\npublic class Age implements Comparable<Age> {\n"
+            "  public int compareTo(Age other) { return 0; }\n"
+            "  static void sort(List<Age> ages) { Collections.sort(ages); }\n}\n",
+            "public interface Comparable<T> {\n    int compareTo(T other);\n}\n",
         ),
     ],
-    ids=["swap", "max", "Option", "Result", "a derived trait", "Runnable", "a polyfill"],
+    ids=["swap", "max", "Option", "Result", "a derived trait", "Runnable", "Comparable"],
 )
 def test_a_later_block_that_explains_the_library_breaks_nothing(
     judges: Judges, problem: Problem, answer: str, explanation: str
@@ -281,14 +283,26 @@ def test_a_later_block_that_explains_the_library_breaks_nothing(
         (Language.CPP, "struct Box {\n    int twice(int n);\n};\nint main() {\n}\n", f"int Box::twice(int n) {BODY}"),
         (Language.C, "int four(void) {\n    return twice(2);\n}\n", f"int twice(int n) {BODY}"),
         (Language.JAVASCRIPT, "function four() {\n  return twice(2);\n}\n", f"function twice(n) {SCRIPT_BODY}"),
+        (
+            Language.CPP,
+            "#include <numeric>\nusing namespace std;\nint two() { return gcd(2, 4); }\n",
+            f"int gcd(int n, int m) {BODY}",
+        ),
     ],
-    ids=["a call", "a prototype", "a declared method", "a call in C", "a call in a script"],
+    ids=["a call", "a prototype", "a declared method", "a call in C", "a call in a script", "written by hand"],
 )
 def test_a_broken_helper_in_a_later_block_is_not_left_to_the_library(
     judges: Judges, language: Language, first: str, helper: str
 ) -> None:
     sample = sample_of(language, first, helper, total=BROKEN)
     assert judge(judges.verifier(language, Limits()), request(language), sample).outcome is Outcome.COMPILE_ERROR
+
+
+def test_a_wrong_helper_with_a_name_of_the_library_fails(judges: Judges) -> None:
+    problem = Problem("p", "", Language.GO, cases=(Case("", "9"),))
+    main = GO_START + "func main() {\n\tfmt.Println(max(3, 9))\n}\n"
+    sample = sample_of(Language.GO, main, "func max(a, b int) int {\n\treturn a\n}\n")
+    assert judge(judges.verifier(Language.GO, Limits()), problem, sample).outcome is Outcome.WRONG_ANSWER
 
 
 def test_an_answer_with_an_explanation_shares_no_verdict_with_the_same_code_in_one_block() -> None:
@@ -309,14 +323,14 @@ SHORT_PROGRAM = 'int main() {\n    for (int a = 0, b = 1; a < 40; swap(a, b), b 
 @pytest.mark.parametrize(
     ("draft", "later", "is_version"),
     [
-        (LONG_PROGRAM, SHORT_PROGRAM, True),
-        (LONG_PROGRAM.replace("SUM", "SUM" + " + n" * 20), SHORT_PROGRAM, False),
+        (LONG_PROGRAM, SHORT_PROGRAM, False),
+        (LONG_PROGRAM, 'int main() {\n    int n;\n    scanf("%d", &n);\n    printf("%d", n + n);\n}\n', True),
         (GCD_WITH_HELPER, GCD, True),
         (GCD_WITH_HELPER, MODULO.replace("SUM", "a"), False),
         (MODULO.replace("int a, int b", "a, b"), GCD, True),
         (MODULO.replace("int a, int b", "int x, int y"), GCD, False),
     ],
-    ids=["a shorter program", "a far shorter one", "no helper", "only the helper", "a new name", "another function"],
+    ids=["a small program", "one with input", "no helper", "only the helper", "a new name", "another function"],
 )
 def test_a_final_version_replaces_a_larger_draft(draft: str, later: str, is_version: bool) -> None:
     program = extract_program(request(Language.CPP), sample_of(Language.CPP, draft, later, total="unknown + n"))

@@ -232,10 +232,10 @@ class CompiledVerifier:
 
         verify = self._verify_with_tests if problem.test_style is TestStyle.PROGRAM else self._verify_program
         verdict = verify(problem, sample, code)
-        if verdict.passed or (shorter := without_later_definitions(problem, sample, code)) is None:
+        if verdict.compiled or (shorter := without_later_definitions(problem, sample, code)) is None:
             return verdict
         second = verify(problem, sample, shorter)
-        return second if second.passed else verdict
+        return second if second.compiled else verdict
 
     def _verify_program(self, problem: Problem, sample: Sample, code: str) -> Verdict:
         builder = VerdictBuilder(sample)

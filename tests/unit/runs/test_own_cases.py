@@ -462,9 +462,19 @@ def test_without_a_stated_name_the_outermost_function_is_called(judge: Judge, pr
         assert scores(judge, copy, right, right.replace("* 2", "* 3")) == [1, 0]
 
 
-@pytest.mark.parametrize(("prompt", "score"), [("Write `evens(xs)`.", 0), ("Use `evens(xs)` to write `count`.", 1)])
-def test_a_wrapper_corrects_a_function_with_a_signature_only_on_request(judge: Judge, prompt: str, score: int) -> None:
-    answer = "def evens(xs): return [x for x in xs if x % 2 == 0]\ndef count(xs): return len(evens(xs))\n"
+@pytest.mark.parametrize(
+    ("prompt", "outer", "score"),
+    [
+        ("Write evens(xs).", "def count(xs): return len(evens(xs))", 0),
+        ("Write `evens(xs)`. Give only the solution.", "def solution(xs): return len(evens(xs))", 0),
+        ("Use `evens(xs)` to write `count`.", "def count(xs): return len(evens(xs))", 1),
+        ("Use a helper `evens(xs)`.", "def count(xs): return sum(len(evens([x])) for x in xs)", 1),
+    ],
+)
+def test_a_wrapper_corrects_the_mentioned_function_only_on_request(
+    judge: Judge, prompt: str, outer: str, score: int
+) -> None:
+    answer = f"def evens(xs): return [x for x in xs if x % 2 == 0]\n{outer}\n"
     assert scores(judge, row(prompt, [[1, 2]], 1, "args"), answer) == [score]
 
 

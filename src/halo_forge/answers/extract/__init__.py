@@ -154,17 +154,14 @@ def _expected_by(problem: Problem) -> ExpectedProgram:
 def without_later_definitions(problem: Problem, sample: Sample, program: str) -> str | None:
     """The sample's `program` without the definitions that it took from later blocks; ``None`` if it took none.
 
-    Such a block may only show how the library defines ``swap`` or ``Option``, and only the toolchain can tell. It is
-    also ``None`` where a definition that is really needed would not be missed, because that would hide a broken one.
+    Such a block might only show how the library defines ``swap`` or ``Option``, and only a compiler can tell.
     """
     if sample.form is not SampleForm.SOLUTION or sample.text.count("```") <= 2:
         return None
-    expected, language = _expected_by(problem), problem.language
-    is_only_compiled = expected.request is not None
-    if language is Language.PYTHON or (is_only_compiled and (language.info.main is None or language is Language.C)):
-        return None  # Python's built-in names are known, and a compiler checks no calls of a script or of C
+    if problem.language.info.main is None or problem.language is Language.C:
+        return None  # no compiler would miss a helper that is really needed, so a broken one would be hidden
 
-    shorter = _extract(sample.text, expected._replace(trusts_library=True))
+    shorter = _extract(sample.text, _expected_by(problem)._replace(trusts_library=True))
     return None if shorter == program else shorter
 
 

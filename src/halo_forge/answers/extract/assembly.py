@@ -97,6 +97,9 @@ class _Program:
     def wanted_from(self, block: TopLevel, *, is_later: bool, may_extend: bool) -> TopLevel | None:
         """The block, those of its parts that the program needs, or nothing."""
         defines_missing = any(map(self._is_asked_for if is_later else self._is_missing, block.parts))
+        if self.trusts_library and is_later and defines_missing and not any(map(self._is_declared, block.parts)):
+            return None
+
         builds_on_program = may_extend and not block.needs.isdisjoint(self._keys | self._defined_anywhere)
         has_statements = block.code.is_program if block.code.is_script else block.has(Kind.STATEMENT)
         is_header = not block.code.is_script and not block.names(Kind.DECLARATION).isdisjoint(self._missing)
@@ -131,13 +134,14 @@ class _Program:
 
     def _is_asked_for(self, part: Part) -> bool:
         """Whether a part after the program is missing. A member that the program does not name is only a suggestion."""
-        is_declared = any(key in self._prototypes or "::" in key for key in part.keys)  # a class declares Box::set
-        if self.trusts_library and not is_declared:
-            return False
         if part.kind is Kind.MEMBER:
             own_names = (re.findall(r"\w+", key.partition("(")[0])[-1:] for key in part.keys)  # set in Box::set(int)
             return self._is_missing(part) and any(self._words.intersection(name) for name in own_names)
         return self._is_missing(part) and part.names.isdisjoint(self.given_names)
+
+    def _is_declared(self, part: Part) -> bool:
+        """Whether the program has a prototype of this part, or a class that declares it, as for ``Box::set``."""
+        return any(key in self._prototypes or "::" in key for key in part.keys)
 
     def _is_prepared_by(self, block: TopLevel) -> bool:
         """Whether a block has imports, constants or prototypes for the program."""

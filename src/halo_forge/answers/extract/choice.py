@@ -27,7 +27,6 @@ from halo_forge.types.languages import Language, Syntax
 _BARE_FUNCTION_BODY = re.compile(r"\A[ \t]+\S|^(?:return|yield)\b", re.M)  # a function's body without its def line
 _MAX_CANDIDATES = 20  # limits the time, because each candidate is compared with all earlier blocks
 _MAX_BLOCKS = 50  # on each side of the chosen block; limits the time, because blocks are compared in pairs
-_TINY_SIZE = 40  # of `TopLevel.size`: a program below it does little more than print a line
 MAX_TEST_CHARS = 100_000  # characters that are searched for the tested names; longer tests only have more data
 _CALLED = re.compile(r"(?<![\w$])([A-Za-z_$][\w$]*+)[ \t]*+\(|(?<=\)\.)(\w+)")  # f(…), and Solution().f
 _METHOD = re.compile(r"^[ \t]*+def[ \t]+\w+\(self\b", re.M)
@@ -142,9 +141,9 @@ def _untested_program(codes: list[Code], request: Request, *, trusts_library: bo
         whole = [block for block in candidates if block.definitions and is_large_enough(block, largest)]
         largest = max(whole, key=lambda block: block.size, default=largest)
     chosen = _corrected_by(_last_version(largest, candidates), candidates)
-    if trusts_library:  # the largest block may only explain a name that an earlier one uses
+    if trusts_library and not chosen.has_main:  # the largest block might only explain a name of an earlier program
         earlier = candidates[: candidates.index(chosen)]
-        chosen = next((block for block in earlier if block.definitions and block.needs & chosen.definitions), chosen)
+        chosen = next((block for block in earlier if block.has_main and block.needs & chosen.definitions), chosen)
 
     # After a whole program, further code is only a suggestion.
     further = [] if chosen.has_main else [block for block in candidates if _may_extend(block, request)]
@@ -192,9 +191,9 @@ def _is_version(block: TopLevel, largest: TopLevel) -> bool:
     has_all_names = block.definitions >= largest.definitions
     if not largest.code.closed:  # the token limit has cut it, so an earlier version stands, whatever its size
         return is_other_program or has_all_names or bool(block.definitions & largest.definitions)
-    if is_other_program:
-        return is_large_enough(block, largest) or block.size >= max(_TINY_SIZE, largest.size / 10)
-    if has_all_names:
+    if is_other_program and block.code.reads and block.code.writes:  # a stub or a demonstration takes no input
+        return True
+    if is_other_program or has_all_names:
         return is_large_enough(block, largest)
     return stands_alone and _is_rewritten_function(block, largest)
 
