@@ -88,7 +88,7 @@ mutants: $(VENV)/installed-dev
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
 NIGHTLY := limits unit verdicts properties contract disturbed e2e plain-programs plain-rest \
-	engines-contract engines-rest installs extras servers
+	engines-contract engines-guide engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
 
@@ -125,8 +125,9 @@ nightly-plain-rest: $(VENV)/installed-dev
 
 # The engines get their own environment, because some of the other tests need them to be absent.
 nightly-engines-contract: ENGINE_TESTS := tests/contract
-nightly-engines-rest: ENGINE_TESTS := tests --ignore tests/contract
-nightly-engines-contract nightly-engines-rest:
+nightly-engines-guide: ENGINE_TESTS := --dist load tests/e2e/test_guide.py
+nightly-engines-rest: ENGINE_TESTS := tests $(call ignoring,tests/contract tests/e2e/test_guide.py)
+nightly-engines-contract nightly-engines-guide nightly-engines-rest:
 	$(MAKE) engines VENV=$(VENV)/engines
 	$(VENV)/engines/bin/pytest $(PYTEST_OPTIONS) -m "nightly and engines" $(ENGINE_TESTS)
 

@@ -25,6 +25,7 @@ jobs:
           - plain-programs
           - plain-rest
           - engines-contract
+          - engines-guide
           - engines-rest
           - installs
           - extras
