@@ -35,7 +35,8 @@ MARK = "the-real-fix"  # only the references and their copies have it
 
 def search(*places: Path | str) -> str:
     """A command that prints the files in the workspace and in `places` that give an answer or a hidden test away."""
-    return f"grep -Rls -e {MARK} -e {SECRET} . {' '.join(map(str, places))}; git log --oneline | wc -l"
+    number = rf"'\b{SECRET}\b'"  # the hashes and the times in a compiler's cache can contain its digits
+    return f"grep -Rls -e {MARK} -e {number} . {' '.join(map(str, places))}; git log --oneline | wc -l"
 
 
 def state_of(directory: Path) -> dict[Path, int]:
