@@ -108,9 +108,8 @@ def keys_of(row: JSONObject) -> str:
         inner = value[0] if isinstance(value, list) and value else value
         return f"{key} ({first_few(list(map(str, inner)), 6)})" if isinstance(inner, dict) and inner else key
 
-    return " ".join(
-        first_few([described(str(key)[:40], value) for key, value in row.items()], _MAX_LISTED_KEYS).split()
-    )
+    listed = first_few([described(str(key)[:40], value) for key, value in row.items()], _MAX_LISTED_KEYS)
+    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in " ".join(listed.split()))
 
 
 def likely_key(row: JSONObject, words: str) -> str | None:

@@ -25,6 +25,11 @@ def kinds(result: Result) -> list[str]:
     return [caveat.kind for caveat in result.caveats]
 
 
+def test_a_refusal_escapes_keys_that_cannot_be_printed() -> None:
+    Path("p.jsonl").write_text(r'{"meta": {"\ud800": 1, "a\u001bb": 2}}')
+    assert r"has the keys meta (\ud800, a\x1bb)" in refusal(run)
+
+
 def test_a_refusal_lists_the_keys_and_the_option_reads_them() -> None:
     write_lines("p.jsonl", [ROW])
     assert "has the keys n, meta (kind), ask, want, gold" in refusal(run)
