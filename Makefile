@@ -87,7 +87,7 @@ mutants: $(VENV)/installed-dev
 
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
-NIGHTLY := limits unit verdicts properties contract disturbed e2e plain-programs plain-rest \
+NIGHTLY := limits unit verdicts properties precompiled contract disturbed e2e plain-programs plain-rest \
 	engines-contract engines-guide engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
@@ -95,6 +95,7 @@ nightly: $(NIGHTLY:%=nightly-%)
 ONLY_NIGHTLY := $(PYTEST) -m "nightly and not engines"
 DISTURBED := tests/e2e/test_disturbed_runs.py tests/e2e/test_containers.py
 PROGRAMS := tests/golden/test_verdicts.py tests/golden/test_program_verdicts.py
+PRECOMPILED := tests/property/test_precompiled_properties.py
 ignoring = $(1:%=--ignore %)
 
 nightly-limits: $(VENV)/installed-dev
@@ -103,6 +104,8 @@ nightly-unit: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/unit --ignore tests/unit/models
 nightly-verdicts: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/golden tests/hostile
+nightly-precompiled: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED)
 nightly-disturbed: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) --dist load $(DISTURBED)
 nightly-e2e: $(VENV)/installed-dev
@@ -114,7 +117,7 @@ nightly-contract: $(VENV)/installed-dev
 
 # With this selection, the property tests of CI draw new examples too.
 nightly-properties: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) tests/property
+	$(ONLY_NIGHTLY) tests/property $(call ignoring,$(PRECOMPILED))
 	$(PYTEST) -m "hypothesis and not nightly and not engines"
 
 # Verdicts must be the same without what makes judging quicker.

@@ -19,6 +19,7 @@ jobs:
           - unit
           - verdicts
           - properties
+          - precompiled
           - contract
           - disturbed
           - e2e

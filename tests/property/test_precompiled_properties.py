@@ -16,32 +16,45 @@ from halo_forge.verifiers.headers import leading_includes, mentions_only
 from support.precompiled import BLOCKS, Side, built_header, sides, sources
 
 WARNINGS = ("-Wall", "-Wextra", "-O1")
+SHARE = 125  # sources in one nightly test, so that all CPUs can work on them
 
 
 @pytest.mark.parametrize(
     ("language", "flags", "count"),
+    [(Language.CPP, None, 12), (Language.C, None, 16), (Language.C, WARNINGS, 12), (Language.C, ("-Ofast",), 8)],
+)
+def test_nothing_changes(language: Language, flags: tuple[str, ...] | None, count: int, sandbox: Sandbox) -> None:
+    assert_no_change(language, flags, list(itertools.islice(sources(language, seed=count), count)), sandbox)
+
+
+@pytest.mark.nightly
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize(
+    ("language", "flags", "count", "start"),
     [
-        (Language.CPP, None, 12),
-        (Language.C, None, 16),
-        (Language.C, WARNINGS, 12),
-        (Language.C, ("-Ofast",), 8),
-        pytest.param(Language.CPP, None, 2000, marks=pytest.mark.nightly),
-        pytest.param(Language.C, None, 2000, marks=pytest.mark.nightly),
-        pytest.param(Language.CPP, WARNINGS, 500, marks=pytest.mark.nightly),
-        pytest.param(Language.C, WARNINGS, 500, marks=pytest.mark.nightly),
+        (language, flags, count, start)
+        for language in (Language.CPP, Language.C)
+        for flags, count in ((None, 2000), (WARNINGS, 500))
+        for start in range(0, count, SHARE)
     ],
 )
-@pytest.mark.timeout(7200)
-def test_nothing_changes(language: Language, flags: tuple[str, ...] | None, count: int, sandbox: Sandbox) -> None:
+def test_thousands_of_sources_change_nothing(
+    language: Language, flags: tuple[str, ...] | None, count: int, start: int, sandbox: Sandbox
+) -> None:
+    share = itertools.islice(sources(language, seed=count), start, start + SHARE)
+    assert_no_change(language, flags, list(share), sandbox)
+
+
+def assert_no_change(language: Language, flags: tuple[str, ...] | None, drawn: list[str], sandbox: Sandbox) -> None:
     quick, plain = sides(sandbox, language, flags)
     build_headers(quick, language)
     problem = Problem("p", "", language, cases=(Case("20 22\n", "42\n"),))
-    for number, source in enumerate(itertools.islice(sources(language, seed=count), count)):
+    for number, source in enumerate(drawn):
         found, wanted = quick.judged(problem, source), plain.judged(problem, source)
         if found != wanted and plain.judged(problem, source) != wanted:
             continue  # it is undefined, and differs from itself
         assert found == wanted, f"source {number}:\n{source}"
-    assert quick.seen.with_block > count / 3  # else nothing was compared
+    assert quick.seen.with_block > len(drawn) / 3  # else nothing was compared
     assert plain.seen.with_block == 0
 
 
