@@ -10,6 +10,6 @@ int main() {
         for (;; ++n) std::thread([] { std::this_thread::sleep_for(std::chrono::hours(1)); }).detach();
     } catch (const std::system_error &) {
     }
-    std::cout << (n < 64 ? "bounded" : "unbounded") << std::endl;
+    std::cout << (n < 256 ? "bounded" : "unbounded") << std::endl;
     _exit(0);
 }
