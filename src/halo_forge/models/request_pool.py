@@ -16,7 +16,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Iterator
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, TypeVar
@@ -45,6 +45,13 @@ def start_thread(
             report(None)
 
     return start_daemon(name, run)
+
+
+def join_threads(threads: Iterable[threading.Thread]) -> None:
+    """Wait for threads that were told to stop, and abandon those that take too long."""
+    deadline = time.monotonic() + JOIN_TIMEOUT_S
+    for thread in threads:
+        thread.join(max(0.0, deadline - time.monotonic()))
 
 
 @dataclass(eq=False)
@@ -146,9 +153,7 @@ class ThreadRequestPool(RequestPool):
         self._threads.append(start_thread("request", partial(self._answer, request, self), self._done.put))
 
     def _stop(self) -> None:
-        deadline = time.monotonic() + JOIN_TIMEOUT_S
-        for thread in self._threads:
-            thread.join(max(0.0, deadline - time.monotonic()))
+        join_threads(self._threads)
 
 
 class EventLoopThread:
@@ -188,12 +193,15 @@ class AsyncRequestPool(RequestPool):
 
     _loop: EventLoopThread
     _answer: Callable[[Request], Awaitable[Iterable[Reply]]]
-    _futures: set[Future[None]] = field(default_factory=set)
+    _tasks: set[asyncio.Task[None]] = field(default_factory=set)  # only the loop's thread uses it
 
     def _launch(self, request: Request) -> None:
-        future = self._loop.start(self._run(request))
-        self._futures.add(future)
-        future.add_done_callback(self._futures.discard)
+        self._loop.loop.call_soon_threadsafe(self._start_task, request)
+
+    def _start_task(self, request: Request) -> None:
+        task = asyncio.create_task(self._run(request))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     async def _run(self, request: Request) -> None:
         try:
@@ -204,5 +212,11 @@ class AsyncRequestPool(RequestPool):
                 self._done.put(error)
 
     def _stop(self) -> None:
-        for future in list(self._futures):
-            future.cancel()
+        # A cancelled request corrects its booking, which must reach the run's files before they are closed.
+        if self._running_samples and not self._loop.loop.is_closed():
+            wait([self._loop.start(self._cancel_tasks())], JOIN_TIMEOUT_S)
+
+    async def _cancel_tasks(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)

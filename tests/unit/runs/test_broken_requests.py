@@ -6,20 +6,25 @@ import math
 import os
 import random
 import threading
+import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from statistics import fmean
+from typing import Any
 
 import pytest
 
 from halo_forge.comparison import side_by_side
 from halo_forge.errors import Cancelled
+from halo_forge.models import request_pool
 from halo_forge.models.remote import engine
 from halo_forge.models.remote.http import RetryPolicy
+from halo_forge.models.spending import Spending
 from halo_forge.runs.execute import execute
 from halo_forge.types.events import Progress
+from support.patience import SOON_S
 from support.running import RIGHT, Events, read_json, read_lines, refusal, run, spec, write_problems
 from support.serving import Act, Body, End, delta, error, prompt_of, serving, stream
 
@@ -132,8 +137,11 @@ def test_a_slow_error_costs_its_token_limit_only_if_it_is_a_time_out(status: int
     assert (result.spending.estimated > 0, result.samples.total == 2) == (True, is_finished)
 
 
-def test_a_run_that_is_stopped_before_its_first_answer_resumes_with_the_same_limit() -> None:
-    stop = threading.Event()
+@pytest.mark.parametrize("servers", [1, 2])
+def test_a_run_that_is_stopped_before_its_first_answer_resumes_with_the_same_limit(
+    servers: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stop, settle = threading.Event(), Spending.settle
 
     def silent_until_stopped(number: int, body: Body) -> Act:
         if stop.is_set():
@@ -141,11 +149,18 @@ def test_a_run_that_is_stopped_before_its_first_answer_resumes_with_the_same_lim
         stop.set()
         return SILENT
 
-    settings = {"samples": 2, "limit": 1, "concurrency": 1, "max_cost": 3, **PRICES}
-    with serving(silent_until_stopped) as server:
+    def settle_as_on_a_busy_machine(*arguments: Any, **keywords: Any) -> None:
+        time.sleep(0.5 if keywords.get("is_estimate") else 0)
+        settle(*arguments, **keywords)
+
+    monkeypatch.setattr(Spending, "settle", settle_as_on_a_busy_machine)
+    monkeypatch.setattr(request_pool, "JOIN_TIMEOUT_S", SOON_S)
+    with ExitStack() as stack:
+        model = ",".join(stack.enter_context(serving(silent_until_stopped)).url for _ in range(servers))
+        settings = {"model": model, "samples": 2, "limit": 1, "concurrency": 1, "max_cost": 3, **PRICES}
         with suppress(Cancelled):
-            execute(spec(model=server.url, **settings), Events(), stop)
-        result, _ = run(model=server.url, **settings)
+            execute(spec(**settings), Events(), stop)
+        result, _ = run(**settings)
     assert (result.spending.estimated > 0, result.samples.total) == (True, 2)
 
 

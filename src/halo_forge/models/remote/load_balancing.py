@@ -24,7 +24,7 @@ from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
 from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
-from halo_forge.models.request_pool import POLL_S, start_thread
+from halo_forge.models.request_pool import POLL_S, join_threads, start_thread
 from halo_forge.types import JSONObject, SampleKey
 
 _log = logging.getLogger(__name__)
@@ -151,9 +151,8 @@ class Dispatcher:
         self._results: queue.Queue[Reply | BaseException | None] = queue.Queue(_QUEUE_SIZE)
 
     def samples(self) -> Iterator[Reply]:
-        for engine in self._engines:
-            start_thread("server", partial(self._serve, engine), self._put)
-        active_threads = len(self._engines)
+        threads = [start_thread("server", partial(self._serve, engine), self._put) for engine in self._engines]
+        active_threads = len(threads)
         failure: EngineError | None = None
         try:
             while active_threads:
@@ -178,6 +177,7 @@ class Dispatcher:
                 raise failure
         finally:
             self._stopped.set()
+            join_threads(threads)  # their cancelled requests correct their bookings
 
     def _serve(self, engine: _Replier) -> None:
         """Send requests to one server until none is left."""
