@@ -106,10 +106,14 @@ nightly-verdicts: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/golden tests/hostile
 nightly-precompiled: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED)
-nightly-disturbed: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) --dist load $(DISTURBED)
 nightly-e2e: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/e2e $(call ignoring,$(DISTURBED))
+
+# The hostile programs run alone. They check that the machine has lost no memory, and from inside a container the memory
+# of other tests looks lost.
+nightly-disturbed: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(DISTURBED) -k "not test_hostile"
+	$(ONLY_NIGHTLY) -n 0 $(DISTURBED) -k test_hostile
 
 # It also takes any new folder of tests, so that none is forgotten.
 nightly-contract: $(VENV)/installed-dev
