@@ -9,6 +9,7 @@ import fractions
 import json
 import math
 import pathlib
+import zoneinfo
 from typing import Any
 
 import pytest
@@ -90,6 +91,15 @@ def test_made_up_data_becomes_a_plain_value_or_an_exception(data: Any) -> None:
     module = type(value).__module__.partition(".")[0]
     plain = {"builtins", "collections", "decimal", "fractions", "datetime", "pathlib", __name__}
     assert module in plain, type(value)
+
+
+@pytest.mark.parametrize("fold", [0, 1])
+@pytest.mark.parametrize("zone", [None, datetime.UTC, zoneinfo.ZoneInfo("Europe/Berlin")], ids=str)
+def test_a_time_in_a_repeated_hour_keeps_its_zone_and_fold(zone: datetime.tzinfo | None, fold: int) -> None:
+    moment = datetime.datetime(2025, 10, 26, 2, 30, tzinfo=zone, fold=fold)
+    for value in (moment, moment.timetz()):
+        back = there_and_back(value)
+        assert (back, back.tzinfo, back.fold) == (value, zone, fold)
 
 
 def test_long_numbers() -> None:

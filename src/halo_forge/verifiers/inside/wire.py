@@ -112,6 +112,13 @@ def _encode_class(value: type, refer: Refer) -> Any:
     return {"class": name} if getattr(builtins, name, None) is value else refer(value)
 
 
+def _encode_time(kind: str, value: Any, refer: Refer) -> Any:
+    """ISO 8601 has only a zone's offset. It lacks the key of a ``ZoneInfo``, and ``fold`` for a repeated hour."""
+    is_named = isinstance(value.tzinfo, getattr(sys.modules.get("zoneinfo"), "ZoneInfo", ()))
+    text = getattr(sys.modules["datetime"], kind).isoformat(value)
+    return {kind: [text, value.fold, value.tzinfo.key if is_named else None]}
+
+
 def _encode_path(value: Any, refer: Refer) -> Any:
     return {"path": sys.modules["pathlib"].PurePath.__str__(value)}
 
@@ -158,9 +165,9 @@ _ENCODERS: dict[type, Callable[[Any, Refer], Any]] = {  # v is the value, and r 
 _LAZY_ENCODERS: dict[str, Callable[[Any, Refer], Any]] = {
     "decimal.Decimal": lambda v, r: {"decimal": sys.modules["decimal"].Decimal.__str__(v)},
     "fractions.Fraction": lambda v, r: {"fraction": [encode(v.numerator, r), encode(v.denominator, r)]},
-    "datetime.datetime": lambda v, r: {"datetime": sys.modules["datetime"].datetime.isoformat(v)},
+    "datetime.datetime": functools.partial(_encode_time, "datetime"),
     "datetime.date": lambda v, r: {"date": sys.modules["datetime"].date.isoformat(v)},
-    "datetime.time": lambda v, r: {"time": sys.modules["datetime"].time.isoformat(v)},
+    "datetime.time": functools.partial(_encode_time, "time"),
     "datetime.timedelta": lambda v, r: {"timedelta": [v.days, v.seconds, v.microseconds]},
     "array.array": lambda v, r: {"array": [v.typecode, v.tobytes().hex()]},
     "uuid.UUID": lambda v, r: {"uuid": hex(v.int)},
@@ -221,6 +228,12 @@ def _namedtuple(name: str, fields: tuple[str, ...]) -> Any:
     return collections.namedtuple(name, fields, rename=True)
 
 
+def _decode_time(kind: str, content: Any, resolve: Resolve) -> Any:
+    text, fold, zone = content
+    value = getattr(__import__("datetime"), kind).fromisoformat(text)
+    return value.replace(fold=fold, tzinfo=value.tzinfo if zone is None else __import__("zoneinfo").ZoneInfo(zone))
+
+
 def _decode_class(content: Any, resolve: Resolve) -> type:
     found = getattr(builtins, content)
     if not isinstance(found, type):
@@ -262,8 +275,8 @@ _DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {  # by tag; c is the cont
     "ndarray": _decode_array,
     "DataFrame": lambda c, r: build_frame(decode(c, r)),
     "Series": lambda c, r: build_series(decode(c, r)),
-    "datetime": lambda c, r: __import__("datetime").datetime.fromisoformat(c),
+    "datetime": functools.partial(_decode_time, "datetime"),
     "date": lambda c, r: __import__("datetime").date.fromisoformat(c),
-    "time": lambda c, r: __import__("datetime").time.fromisoformat(c),
+    "time": functools.partial(_decode_time, "time"),
     "timedelta": lambda c, r: __import__("datetime").timedelta(*c),
 }

@@ -7,7 +7,7 @@ VALUES = [
     {"mine": {}}, {"mine": -1}, {"yours": 0}, {"yours": 99}, {"nothing": 1}, {}, {"a": 1, "b": 2}, {"tuple": 3},
     {"dict": [[1], []]}, {"dict": [[[1]], [1]]}, {"set": [[1]]}, {"int": "zz"}, {"int": 5}, {"bytes": "x"},
     {"class": "print"}, {"class": "__import__"}, {"class": "nothing"}, {"class": 5}, {"namedtuple": ["a b", ["x"], [1]]},
-    {"namedtuple": ["T", ["__class__", "x"], [1]]}, {"decimal": "x"}, {"fraction": [1, 0]}, {"datetime": "x"},
+    {"namedtuple": ["T", ["__class__", "x"], [1]]}, {"decimal": "x"}, {"fraction": [1, 0]}, {"datetime": ["x", 0, None]},
     {"range": [1, 2, 0]}, {"deque": [[1], -1]}, {"defaultdict": [5, [[], []]]}, {"complex": ["x"]}, {"Counter": 1},
 ]
 REPLIES = [
