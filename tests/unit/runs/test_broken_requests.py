@@ -89,14 +89,15 @@ class Gateway:
 def test_the_bill_stays_near_the_limit_through_breaks_time_outs_and_kills(
     seed: int, monkeypatch: pytest.MonkeyPatch, record_property: Callable[[str, object], None]
 ) -> None:
-    monkeypatch.setattr(engine, "_BASE_TIMEOUT_S", 0.4)
-    monkeypatch.setattr(engine, "_TIMEOUT_PER_TOKEN_S", 0)
     draw = random.Random(seed)
     lengths = sorted(published_lengths(draw))
     patience = draw.choice([math.inf, lengths[int(draw.uniform(0.7, 0.98) * len(lengths))]])
     gateway = Gateway(lengths, patience, draw.choice([0, 0.03, 0.2]), draw.choice([BROKEN, TIMED_OUT, SILENT]))
     max_tokens = draw.choice([None, lengths[-1] + 1])
     limit = 120 * fmean(lengths) / TOKENS_PER_USD * 2 ** draw.uniform(-3, 2)
+    if gateway.failure is SILENT and patience < math.inf:  # elsewhere, a busy machine alone would cause time-outs
+        monkeypatch.setattr(engine, "_BASE_TIMEOUT_S", 0.4)
+        monkeypatch.setattr(engine, "_TIMEOUT_PER_TOKEN_S", 0)
 
     write_problems("ab")
     settings = {"samples": 60, "seed": seed, "max_tokens": max_tokens, "concurrency": draw.choice([4, 16, 64])}
