@@ -87,8 +87,8 @@ mutants: $(VENV)/installed-dev
 
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
-NIGHTLY := limits unit verdicts properties precompiled contract disturbed e2e plain-programs plain-rest \
-	engines-contract engines-guide engines-rest installs extras servers
+NIGHTLY := limits unit verdicts properties precompiled-cpp precompiled-rest contract disturbed e2e \
+	plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
 
@@ -104,10 +104,14 @@ nightly-unit: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/unit --ignore tests/unit/models
 nightly-verdicts: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/golden tests/hostile
-nightly-precompiled: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED)
 nightly-e2e: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/e2e $(call ignoring,$(DISTURBED))
+
+# C++ with the default flags takes most of this file's time.
+nightly-precompiled-cpp: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k cpp-None
+nightly-precompiled-rest: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k "not cpp-None"
 
 # The hostile programs run alone. They check that the machine has lost no memory, and from inside a container the memory
 # of other tests looks lost.

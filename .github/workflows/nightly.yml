@@ -19,7 +19,8 @@ jobs:
           - unit
           - verdicts
           - properties
-          - precompiled
+          - precompiled-cpp
+          - precompiled-rest
           - contract
           - disturbed
           - e2e
