@@ -22,10 +22,13 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
+from halo_forge.models.remote.services import SERVICES
+
 # Neither the interpreter nor an import of `_MODULES` reads these variables, so a fork can have other values.
 FORK_VARIABLES = frozenset({
     "COLUMNS", "HALO_FORGE_BWRAP", "HALO_FORGE_SANDBOX", "OPENAI_API_KEY", "OPENAI_BASE_URL", "PATH",
     "PYTEST_CURRENT_TEST", "XDG_CACHE_HOME",
+    *(name for service in SERVICES.values() for name in (service.root_variable, *service.key_variables)),
 })  # fmt: skip
 _MODULES = (
     "halo_forge.cli.handlers.benchmark",
