@@ -250,7 +250,7 @@ def test_a_run_keeps_its_data_type_on_another_card(machine: Machine) -> None:
         assert {one["dtype"] for one in machine.events("pass")} == {"torch.bfloat16"}
 
 
-@pytest.mark.parametrize("gpus", [pytest.param(1, marks=pytest.mark.nightly), 2])
+@pytest.mark.parametrize("gpus", [1, 2])
 def test_a_training_loads_each_model_once_on_each_card(machine: Machine, gpus: int) -> None:
     shutil.copytree(DIGITS / "model", machine.halo.directory / "digits", dirs_exist_ok=True)
     shared = f"-m digits -p {DIGITS / 'numbers.jsonl'} --engine transformers --max-tokens 8"
