@@ -106,8 +106,11 @@ def host_is_unchanged(judges: Judges) -> Iterator[None]:
     assert list(_dropped_files()) == []
 
     allowed = 1 + ZYGOTE_DESCRIPTORS * len(new) + COMPILER_PIPES * len(compilers)  # a new user id stays locked
-    now = _descriptors()
-    assert now.total() <= descriptors.total() + allowed, f"opened: {now - descriptors}; closed: {descriptors - now}"
+    end = time.monotonic() + SOON_S
+    # The thread that supervises a waiting javac keeps opening files of /proc for a moment.
+    while (now := _descriptors()).total() > descriptors.total() + allowed:
+        assert time.monotonic() < end, f"opened: {now - descriptors}; closed: {descriptors - now}"
+        time.sleep(0.1)
 
 
 def _descriptors() -> Counter[str]:
