@@ -18,7 +18,7 @@ from support.serving import serving
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH = "240e8ef", "19019d6", "aed6375", "a877dbe6", "f7b5bedd"
 SIXTH, SEVENTH, EIGHTH, NINTH, TENTH = "da57dca7", "d936599d", "d5d0bd8a", "21c1076b", "0fbd5d7a"
-ELEVENTH, TWELFTH = "a53b244d", "dd3f2a27"
+ELEVENTH, TWELFTH, THIRTEENTH = "a53b244d", "dd3f2a27", "b5c4e4626"
 AGAIN = "the stored samples are judged again"
 
 
@@ -180,7 +180,7 @@ def test_a_run_and_an_audit_of_version_1_1_are_recognised(old: CommandLine) -> N
     assert "keep-0.audit.jsonl" in old("data", "check", "stdin.jsonl", "-o", f"{SEVENTH}/keep-0.5b").out
 
 
-@pytest.mark.parametrize("commit", [NINTH, TENTH, ELEVENTH, TWELFTH])
+@pytest.mark.parametrize("commit", [NINTH, TENTH, ELEVENTH, TWELFTH, THIRTEENTH])
 def test_a_run_of_version_1_3_or_later_resumes_with_the_default_limit(old: CommandLine, commit: str) -> None:
     answer = go_on(old, commit, "stdin.jsonl")
     assert "limit" not in answer.err
