@@ -1,4 +1,4 @@
-"""The switch for optimisations that change no result."""
+"""The switch for optimisations."""
 
 import os
 

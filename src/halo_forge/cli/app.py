@@ -67,6 +67,7 @@ _COMMANDS = {
     "models": {
         "list": Command("tools.ModelsOptions", "models:list_models", needs_linux=False),
         "pull": Command("tools.PullOptions", "models:pull", needs_linux=False, fills_cache=True),
+        "build-engine": Command("tools.BuildEngineOptions", "models:build_engine", parts=("llamacpp", "cpp", "cmake")),
         "export": Command("export.ModelExportOptions", "models_export:run_export", parts=_TRAINING),
     },
     "verifiers": {"list": Command("tools.VerifiersOptions", "doctor:list_verifiers", parts=ALL_TOOLS)},
@@ -85,7 +86,7 @@ _GROUP_HELP = {
     "sft": "Train on answers that you have.",
     "raft": "Train on the model's own programs that a verifier accepted.",
     "data": "Show, prepare and check problem sets; export training data.",
-    "models": "See, fetch and export models.",
+    "models": "See, fetch and export models; build llama.cpp for this CPU.",
     "verifiers": "See what can be judged on this machine.",
 }
 _POSITIONS = {"benchmark": -1, "serve": 1, "cache": 2, "manual": 3}  # in the help, relative to all other commands at 0

@@ -210,7 +210,7 @@ class ModelOptions(Options):
             metavar="KEY=VALUE",
             help="A setting of the engine; repeatable. llama.cpp takes context, gpu_layers, threads, slots, "
             "cache_type, flash_attention, kv_unified, ubatch_size, gpus_per_replica and chat_template, "
-            "transformers takes dtype and adapter, and vLLM its own arguments.",
+            "llama-server also args='FLAGS', transformers takes dtype and adapter, and vLLM its own arguments.",
         ),
     ] = None
     gpus: Gpus = None

@@ -286,6 +286,14 @@ class LoadsModel(Protocol):
 
 
 @runtime_checkable
+class SizesCache(Protocol):
+    """An engine that allocates memory for several samples when it loads its model."""
+
+    def expect(self, samples: int) -> None:
+        """Plan for at most this many samples or episodes at once."""
+
+
+@runtime_checkable
 class ServesWeights(Protocol):
     """An engine whose model is behind a server. The server may later load other weights under the same name."""
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple, cast
 
-from halo_forge.models.base import Engine, LoadsModel, Placement, Sampler, SamplingSettings
+from halo_forge.models.base import Engine, LoadsModel, Placement, Sampler, SamplingSettings, SizesCache
 from halo_forge.models.local import EngineWrapper, LocalEngine
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.models.registry import ENGINES, EngineRequest, open_engine
@@ -81,6 +81,10 @@ class _KeptEngine(EngineWrapper):
     def __init__(self, engine: LocalEngine, settings: SamplingSettings) -> None:
         super().__init__(engine)
         self.settings = settings
+
+    def expect(self, samples: int) -> None:
+        if isinstance(self._engine, SizesCache):
+            self._engine.expect(samples)
 
     def load_model(self, cancel: threading.Event) -> Placement:
         return self._engine.load_model(cancel)

@@ -179,9 +179,12 @@ class Prompt:
         """The seed of a sample. Seeds are consecutive, because llama.cpp and vLLM give choice i the seed plus i."""
         return (self.seed + index) % SEED_SPACE
 
-    def sent_seed(self, index: int) -> int:
-        """The seed for another program's sampler. The rest of a cut answer must not reuse the numbers of its start."""
-        return self.seed_of(index + _SEED_STRIDE * self.written_tokens)
+    def sent_seed(self, index: int, generated: int = 0) -> int:
+        """The seed for another program's sampler, after `written` and `generated` more tokens.
+
+        The rest of an answer must not reuse the numbers of its start.
+        """
+        return self.seed_of(index + _SEED_STRIDE * (self.written_tokens + generated))
 
     def stop(self, style: PromptStyle) -> tuple[str, ...]:
         """The strings at which an answer is cut."""

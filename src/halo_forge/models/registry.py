@@ -289,9 +289,7 @@ def check_request(request: EngineRequest) -> None:
     if request.options and source.engine in ENGINES and source.engine not in _OPTION_ENGINES:
         raise ModelError(f"--engine-option is for the engines {', '.join(_OPTION_ENGINES)}; {source.engine} has none")
     if request.options and source.engine in GGUF_ENGINES:
-        from halo_forge.models.llamacpp.options import LlamaOptions
-
-        LlamaOptions.parse(request.options)
+        _check_llama_options(request)
     if request.options and source.engine == "transformers" and not _suits_transformers(request.options):
         dtypes = " or ".join(_TRANSFORMERS_OPTIONS["dtype"])
         raise ModelError(
@@ -305,6 +303,16 @@ def check_request(request: EngineRequest) -> None:
         _require_engine(source)
     if source.engine == "llamacpp":
         require_parts("llamacpp")
+
+
+def _check_llama_options(request: EngineRequest) -> None:
+    from halo_forge.models.llamacpp import program
+    from halo_forge.models.llamacpp.options import LlamaOptions
+
+    if args := LlamaOptions.parse(request.options).args:
+        if request.source.engine != program.NAME:
+            raise ModelError(f"--engine-option args is for your own {program.NAME}; add --engine {program.NAME}")
+        program.check_user_args(args)
 
 
 def _suits_transformers(options: Mapping[str, str]) -> bool:
@@ -371,7 +379,8 @@ def without_device_options(options: Mapping[str, str]) -> dict[str, str]:
 def fallback(request: EngineRequest) -> EngineRequest | None:
     """The same request for the second choice of ``--engine auto``; ``None`` if there is none."""
     source = request.source
-    has_own_options = request.options and source.engine not in GGUF_ENGINES  # the GGUF engines share theirs
+    # The GGUF engines share all their options but ``args``.
+    has_own_options = "args" in request.options if source.engine in GGUF_ENGINES else bool(request.options)
     if source.otherwise is None or has_own_options:
         return None
     return replace(request, source=replace(source, engine=source.otherwise, otherwise=None))

@@ -18,6 +18,7 @@ from halo_forge.models.base import (
     Placement,
     Sampler,
     ServesWeights,
+    SizesCache,
     omitted_settings,
     outage_s,
     runs_on_this_cpu,
@@ -104,6 +105,7 @@ class Generation:
     def try_again(self, scope: Scope) -> EngineError | None:
         """Run the later tries of the samples that failed. Returns the error if generation failed."""
         spec, store, cancel = self._request.spec, self._store, self._session.cancel
+        self._expect(scope.count(store.judged_keys))
         with self._open_solver(Counts(0)) as sampler:
             generate, outage = partial(self._generate, sampler), partial(outage_s, self.model.engine)
             kind = spec.feedback_kind
@@ -138,6 +140,7 @@ class Generation:
             yield RemainingWork(backlog, None, history)
             return
 
+        self._expect(counts.to_generate)
         self._load()
         counts.outage_s = partial(outage_s, self.model.engine)
         counts.follow(spending_of(self.model.engine))
@@ -158,6 +161,9 @@ class Generation:
         if counts.total and not counts.to_generate and run.completion_tokens == 0 and not may_draw_more:
             listener(opening_notes.nothing_generated_note(self._store, counts.total))
         self.model.announce(listener)
+        faster = opening_notes.faster_build_note(self.model.engine, self.model.size_bytes, counts.to_generate)
+        if faster is not None and self._request.spec.policy.reviews_set_up:
+            listener(faster)
         if self._changes.warning is not None:
             listener(Note.warning(self._changes.warning))
         if self._changes.unchecked is not None:
@@ -170,6 +176,11 @@ class Generation:
         if counts.to_generate and counts.already_generated:
             listener(Note(f"resuming: {counts.already_generated} of {counts.total} samples are there"))
         return run
+
+    def _expect(self, samples: int) -> None:
+        if isinstance(engine := self.model.engine, SizesCache):
+            episodes = Planner(self._request, engine).episodes(samples)
+            engine.expect(samples if episodes is None else episodes.at_once)
 
     def _load(self) -> None:
         """Load the model, so that the time does not count as generation, and record where it runs."""

@@ -8,7 +8,7 @@ from datetime import datetime
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.models import fim
-from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings
+from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings, runs_on_this_cpu
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import SERVER
@@ -16,6 +16,8 @@ from halo_forge.models.remote.keys import check_keys
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunStore
 from halo_forge.types.events import Listener, Note
+
+_LONG_RUN_BYTES = 5e9  # the weights' size times the samples: 50 answers of the built-in model, or 3 of one with 3B
 
 
 def announce_shared_keys(specs: Iterable[RunSpec], listener: Listener) -> None:
@@ -36,6 +38,17 @@ def engine_note(opened_engine: Engine | Sampler, why: str, *, is_expected: bool 
     device = "" if engine.device is None or is_server else f"; device: {engine.device}"
     context = "" if engine.context is None else f"; context: {engine.context:,} tokens"
     return Note(name + device + context)
+
+
+def faster_build_note(engine: Engine | Sampler, weight_bytes: int | None, samples: int) -> Note | None:
+    """The command that makes the bundled llama.cpp faster, for a run that takes longer than that command."""
+    is_long = (weight_bytes or 0) * samples >= _LONG_RUN_BYTES
+    if not (is_long and engine.info.engine == "llamacpp" and runs_on_this_cpu(engine)):
+        return None
+    from halo_forge.models.llamacpp import native  # only this engine has imported it
+
+    advice = native.build_advice()
+    return None if advice is None else Note(f"note: {advice}")
 
 
 def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: SamplingSettings) -> Iterator[Note]:

@@ -111,6 +111,14 @@ class ModelsOptions(Options):
     """List the built-in, cached, Ollama and LM Studio models."""
 
 
+class BuildEngineOptions(Options):
+    """Build the bundled llama.cpp for this CPU.
+
+    With AVX-512, GGUF models then run about twice as fast. This downloads 40 MB of source, and takes about a minute
+    with cmake and a C++ compiler. Later runs use the build by themselves.
+    """
+
+
 class PullOptions(Options):
     """Fetch a built-in model, or one from the hub."""
 

@@ -153,6 +153,9 @@ def run_doctor(options: DoctorOptions) -> int:
 
 
 def _print_fixes(lines: Sequence[DoctorLine], *, has_sandbox: bool) -> None:
+    for tip in filter(None, (line.tip for line in lines)):
+        out().print(f"\n{tip}", soft_wrap=True)
+
     fixes = [line.fix for line in lines if line.fix is not None]
     if has_sandbox and not fixes:
         return

@@ -10,7 +10,7 @@ from halo_forge.errors import EngineUnfit, first_line, pip_install
 from halo_forge.host import container_host
 from halo_forge.models.gpu import MachineGpu, TorchStatus, Vendor, machine_gpu, try_torch_in_child
 from halo_forge.models.gpu_advice import MANUAL, install_extra, install_xllamacpp, torch_remedy
-from halo_forge.models.llamacpp import library, program
+from halo_forge.models.llamacpp import library, native, program
 from halo_forge.models.llamacpp.build import Build
 from halo_forge.models.packages import not_installed
 from halo_forge.models.registry import EXTRAS, missing_packages_for
@@ -25,6 +25,7 @@ class DoctorLine:
     detail: str  # the version, or what is wrong
     works: bool = True
     fix: str | None = None  # how to fix it, or how to make it use the GPU
+    tip: str | None = None  # how to make it faster
 
 
 def engine_lines() -> Iterator[DoctorLine]:
@@ -66,7 +67,10 @@ def _llama_cpp_lines(gpu: MachineGpu | None) -> Iterator[DoctorLine]:
     else:
         either_has_gpu = bundled.gpus or (isinstance(server, Build) and server.gpus)
         fix = install_xllamacpp(gpu) if gpu is not None and not either_has_gpu else None
-        yield DoctorLine("engine llamacpp", f"xllamacpp {bundled.version} on {_device_names(bundled)}", fix=fix)
+        tip = None if either_has_gpu else native.build_advice()
+        yield DoctorLine(
+            "engine llamacpp", f"xllamacpp {bundled.version} on {_device_names(bundled)}", fix=fix, tip=tip
+        )
     if isinstance(server, Build):
         yield DoctorLine("engine llama-server", f"{server.version} on {_device_names(server)}")
     else:

@@ -1,19 +1,23 @@
-"""Implements `models list` and `models pull`."""
+"""Implements `models list`, `models pull` and `models build-engine`."""
 
 from __future__ import annotations
 
+import threading
 from dataclasses import replace
+from functools import partial
+from pathlib import Path
 
 from halo_forge.cli.commands.tools import PullOptions
 from halo_forge.cli.terminal import out, with_progress
 from halo_forge.cli.typer_adapter import Options
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, stop_if_cancelled
 from halo_forge.host import program, shell_join
 from halo_forge.models import hub
 from halo_forge.models.built_in import MODELS, cached
 from halo_forge.models.registry import find_model
 from halo_forge.models.remote.local_models import running_models
 from halo_forge.report.terminal import plain_table
+from halo_forge.types.events import Listener, waiting
 
 
 def list_models(_: Options) -> None:
@@ -71,3 +75,14 @@ def pull(options: PullOptions) -> None:
         raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
     path = with_progress(download_model, source).path
     out().print(str(path), soft_wrap=True)
+
+
+def build_engine(_: Options) -> None:
+    """Build llama.cpp's CPU backend for this machine, unless that is done already."""
+    from halo_forge.models.llamacpp import native  # slow to import
+
+    def build(listener: Listener, cancel: threading.Event) -> Path:
+        return native.build(partial(waiting, listener), partial(stop_if_cancelled, cancel))
+
+    directory = with_progress(build)
+    out().print(f"Runs of GGUF models now use llama.cpp's build for this CPU, in {directory}", soft_wrap=True)

@@ -163,6 +163,7 @@ class ServerPlan:
     slots: int = 1
     options: LlamaOptions = field(default_factory=LlamaOptions)
     gpus: tuple[Gpu, ...] = ()  # those that it will use; see `used_gpus`
+    maps_weights: bool = True  # whether the file is mapped into memory, and not read
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,9 +16,10 @@ separate caches, a pass of the model covers only slots with consecutive numbers,
 `SamplingSettings.reuses_prompts` gives up these three settings for speed, so that texts depend on more than the seed.
 Each conversation then keeps one slot.
 
-llama.cpp allocates its whole cache when it loads a model. So the cache starts with room for short answers, whatever
-the token limit. When answers outgrow it, the model is loaded again with twice the context for each slot, and with fewer
-slots if memory is short. A GPU's slots share their cache, so there a few long answers change nothing.
+The cache follows the work: `sizing` plans it, and the model is loaded again whenever a `Batch` needs another size. On a
+CPU, a long answer is generated in `segments`, so that it can take its KV cache along. That is left out where it can't
+work or gains little: on a GPU, which reads a text again quickly; with the user's own build; and with a sliding window,
+whose cache llama.cpp rolls back at each request.
 
 The temperature is applied before the truncations, as in transformers and vLLM. By default llama.cpp would truncate
 first, and would apply top-k 40 and min-p 0.05.
@@ -36,19 +37,15 @@ from __future__ import annotations
 
 import itertools
 import logging
-import os
 import threading
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
-from typing import Any
 
 from halo_forge._util.closing import on_failure
 from halo_forge._util.verbose import show_once
-from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused, convert_errors
+from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
 from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
     LLAMACPP_NAMES,
@@ -64,26 +61,28 @@ from halo_forge.models.base import (
 from halo_forge.models.description import ModelDescription
 from halo_forge.models.gguf import file_size, read_header, sha256_of
 from halo_forge.models.layout import Card
-from halo_forge.models.llamacpp import kv_cache, library
-from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, ServerPlan, usable_gpu_bytes, used_gpus
+from halo_forge.models.llamacpp import kv_cache, library, probes
+from halo_forge.models.llamacpp.backlog import Answer, Backlog
+from halo_forge.models.llamacpp.batch import Batch
+from halo_forge.models.llamacpp.build import Build, RunningModel, ServerPlan, usable_gpu_bytes, used_gpus
 from halo_forge.models.llamacpp.long_context import room_for_context, with_long_context
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompt_cache import CachedPrefix, PromptCache, Snapshot
 from halo_forge.models.llamacpp.prompts import GgufPrompts
+from halo_forge.models.llamacpp.segments import FIRST_TOKENS, Segments
+from halo_forge.models.llamacpp.sizing import CacheSizer, longest_context
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
-from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.models.token_limit import ANSWER_TOKENS, USUAL_ANSWER_TOKENS
-from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, thinking
+from halo_forge.sandbox.cgroups import free_memory
+from halo_forge.types import JSONObject, PromptStyle, thinking
 
 _log = logging.getLogger(__name__)
 
-_CPU_SLOTS, _MAX_GPU_SLOTS = 16, 64  # a slot generates one sample at a time
 _SAMPLES_PER_REQUEST = 4  # without the prompt cache, this many samples share one prefill
-_KV_FRACTION = 0.25  # of the machine's memory, for the keys and values of all slots
-_GPU_KV_FRACTION = 0.5  # of the GPUs' memory that the weights leave free
 _INVARIANT_TYPES = {2, 3, 6, 7, 8}  # Q4_0, Q4_1, Q5_0, Q5_1 and Q8_0, whose sums were measured to ignore the batch
-_DEFAULT_CONTEXT = 4096  # if the file does not give one
+# Q4_0, Q4_K, IQ4_NL and MXFP4, which a CPU copies into another layout. A mapped file would stay in memory beside that.
+_REPACKED_TYPES = {2, 12, 20, 39}
 _TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
 _TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "object", "properties": {}})
 
@@ -117,38 +116,17 @@ class LlamaCppEngine:
         self._vocabulary = header.vocabulary
         options = LlamaOptions() if options is None else options
         self._template = options.template or header.chat_template or ""
-        # `longest_prompt` is in bytes, which is an upper bound for its tokens.
-        max_length = prompting.max_sequence_length(longest_prompt, settings, longest_answer)
-        self._context = _choose_context(options.context, max_length, header.context_length)
         self._build = build = library.build() if build is None else build
         gpus = () if options.gpu_layers == 0 else used_gpus(build.gpus)
         self.on_processors = not gpus
         self.device = " and ".join(gpu.name for gpu in gpus) or "CPU"
-        server_options = options
-        if settings.reuses_prompts and self.on_processors:
-            server_options = options.for_long_prompts()
-        # No unified cache for conversations or a fixed context: long sequences slow all slots, and none has a limit.
-        if gpus and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
-            server_options = replace(options, kv_unified=True)
         self._prompts = GgufPrompts(path, header, options, settings)
         self.prompt_choice = self._prompts.choice
         self._style = self.prompt_choice.style
-        # A conversation keeps its slot, and the user's build takes a budget only for a whole answer.
-        can_grow = not settings.reuses_prompts and (build.is_pinned or settings.think_budget is None)
-        first_answer = ANSWER_TOKENS if self.prompt_choice.thinking else USUAL_ANSWER_TOKENS
-        first_context = min(self._context, prompting.max_sequence_length(longest_prompt, settings, first_answer))
-        context = first_context if can_grow and options.context is None else self._context
-        self._plan = self._with_context(ServerPlan(path, options=server_options, gpus=gpus), context)
-        self._short_plan: ServerPlan | None = None  # the fallback if a long context does not load
-        if settings.needs_long_context and options.context is None:
-            long_plan = with_long_context(self._plan, header)
-            self._short_plan = None if long_plan is self._plan else self._plan
-            self._plan = long_plan
-            self._context = long_plan.context
+
         # Whether to keep a token's logits independent of the batch. It is cheap, so non-deterministic models do it too.
         self._is_batch_invariant = not (gpus or options.flash_attention or options.kv_unified)
         backend = f"[{gpus[0].backend}]" if gpus else ""
-        self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True, closes_thinking=True)
         runs_as = (*build.settings, *options.shown)
         self.info = ModelInfo(
             name=path.stem if name is None else name,
@@ -159,24 +137,62 @@ class LlamaCppEngine:
             sha256=sha256_of(path),
             deterministic=build.is_pinned and self._is_batch_invariant and header.matrix_types <= _INVARIANT_TYPES,
         )
+
+        plan = ServerPlan(path, options=_server_options(options, settings, on_gpu=bool(gpus)), gpus=gpus)
+        if not gpus and header.matrix_types & _REPACKED_TYPES and file_size(path) < free_memory() / 2:
+            plan = replace(plan, maps_weights=False)
+        reproduces_revision_1 = self.info.deterministic and settings.uses_prompt_revision_1
+        self._shares_prompts = not (settings.reuses_prompts or reproduces_revision_1)
+        self._has_segments = self._can_split_answers(plan)
+        self._sizer = self._first_sizer(plan, longest_prompt, longest_answer)
+        self._short_sizer: CacheSizer | None = None  # the fallback if a long context does not load
+        if settings.needs_long_context and options.context is None:
+            self._take_long_context()
+        self._plan = self._sizer.first
+        self._expected_samples: int | None = None
+        self._has_warned_of_memory = False
+        self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True, closes_thinking=True)
+
         self._model: RunningModel | None = None
         self._cache: PromptCache | None = None  # unused for conversations, because each keeps its own slot
         self._shared_prefix, self._prefix_snapshot = "", Snapshot()  # of the latest prompt
         self._mark_tokens: dict[thinking.Marks, list[str]] = {}  # pair of thinking tags -> its special tokens
-        self._parser_keeps_think_tag = False  # see `_parser_sees_opening`
+        self._parser_keeps_think_tag = False  # see `probes.parser_sees_opening`
         self._turn_ends: list[str] = []  # end-of-turn tokens at which llama.cpp would not stop by itself
-        self._has_checked_tools = False
+        self._is_probed = self._has_checked_tools = False
         self._joins_indentation = False  # see `token_healing.joins_indentation`
 
-    def _with_context(self, plan: ServerPlan, context: int) -> ServerPlan:
-        """`plan` with this context for each slot, and with the slots that then fit."""
-        slot_bytes = kv_cache.slot_bytes(self._header, context, plan.options, on_gpu=bool(plan.gpus))
-        checkpoint_bytes = kv_cache.checkpoint_bytes(self._header, context, plan.options)
-        slots = plan.options.slots or _choose_slot_count(slot_bytes, checkpoint_bytes, file_size(plan.path), plan.gpus)
-        return replace(plan, context=context, slots=slots)
+    def _can_split_answers(self, plan: ServerPlan) -> bool:
+        """Whether long answers are generated in segments.
+
+        A small thinking budget fits the first cache anyway, and keeps the chat parser, which can't continue an answer.
+        """
+        has_small_budget = self.settings.think_budget is not None and self.settings.think_budget < ANSWER_TOKENS
+        has_plain_cache = not (plan.gpus or plan.options.kv_unified or kv_cache.has_sliding_window(self._header))
+        return self._build.is_pinned and self._shares_prompts and has_plain_cache and not has_small_budget
+
+    def _first_sizer(self, plan: ServerPlan, longest_prompt: int, longest_answer: int | None) -> CacheSizer:
+        """`longest_prompt` is in bytes, which is an upper bound for its tokens."""
+        settings, thinks = self.settings, bool(self.prompt_choice.thinking)
+        max_length = prompting.max_sequence_length(longest_prompt, settings, longest_answer)
+        context = max_context = longest_context(plan.options.context, max_length, self._header.context_length)
+
+        # A conversation keeps its slot, and the user's build takes a budget only for a whole answer.
+        can_grow = not settings.reuses_prompts and (self._build.is_pinned or settings.think_budget is None)
+        if can_grow and plan.options.context is None:
+            first_answer = ANSWER_TOKENS if thinks and not self._has_segments else USUAL_ANSWER_TOKENS
+            context = min(max_context, prompting.max_sequence_length(longest_prompt, settings, first_answer))
+        thinks_long = thinks and settings.max_total_tokens >= ANSWER_TOKENS
+        first = replace(plan, context=context)
+        return CacheSizer(self._header, first, max_context, thinks=thinks_long, grows_cheaply=self._has_segments)
+
+    def _take_long_context(self) -> None:
+        short = self._sizer
+        if (long_plan := with_long_context(short.first, self._header)) is not short.first:
+            self._sizer, self._short_sizer = short.fixed_to(long_plan), short
 
     def replica_cards(self) -> tuple[Card, ...]:
-        """The cards that replicas can get, without the memory that `_choose_slot_count` fills in any case."""
+        """The cards that replicas can get, without the memory that `CacheSizer` fills in any case."""
         # Other backends, such as Vulkan, ignore the variables that give a replica its cards.
         gpus = [gpu for gpu in self._plan.gpus if gpu.backend in ("CUDA", "ROCm")]
         sizes = [(gpu.free_bytes, usable_gpu_bytes([gpu])) for gpu in gpus]
@@ -193,6 +209,10 @@ class LlamaCppEngine:
         return self._plan.slots
 
     @property
+    def _context(self) -> int:
+        return self._sizer.max_context
+
+    @property
     def _may_grow(self) -> bool:
         return self._plan.context < self._context
 
@@ -202,109 +222,109 @@ class LlamaCppEngine:
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
         return fim.in_vocabulary(texts, {token.decode(errors="replace") for token in self._vocabulary})
 
+    def expect(self, samples: int) -> None:
+        self._expected_samples = samples
+        if self._model is None:
+            self._plan = self._sizer.plan(samples)
+
     def load_model(self, cancel: threading.Event) -> Placement:
         if self._model is None:
             self._model = self._load(cancel)
             self.on_processors = self._model.placement.device == "CPU"
-            reproduces_revision_1 = self.info.deterministic and self.settings.uses_prompt_revision_1
-            if not (self.settings.reuses_prompts or reproduces_revision_1):
+            if self._shares_prompts:
                 self._cache = PromptCache(self._model, self._slots, is_batch_invariant=self._is_batch_invariant)
         return self._model.placement
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
-        source = iter(requests)
-        waiting = deque(itertools.islice(source, 1))
-        while waiting and not cancel.is_set():
+        backlog = Backlog(requests)
+        # The turns of conversations come one by one, so their number says nothing.
+        while (waiting := backlog.count(1 if self.settings.reuses_prompts else self._sizer.first.slots)) != 0:
+            if cancel.is_set():
+                return
+            is_counted = waiting is not None and not self.settings.reuses_prompts
+            self._fit_cache(waiting if is_counted else self._expected_samples, backlog.needed_contexts)
             try:
                 self.load_model(cancel)
             except Cancelled:
                 return
-            yield from self._until_cache_is_full(waiting, source, cancel)
-            if waiting and not cancel.is_set():
-                self._enlarge_cache()
 
-    def _until_cache_is_full(
-        self, waiting: deque[Request], source: Iterator[Request], cancel: threading.Event
-    ) -> Iterator[Reply]:
-        """Answer the `waiting` requests, and then those of `source`. Those that need a larger cache stay waiting."""
-        assert self._model is not None
-        self._check_template_shows_tools(self._model)
-        prompts: dict[tuple[str, int], Prompt] = {}  # of the running samples
-        outgrown: list[Request] = []
+            assert self._model is not None
+            self._check_template_shows_tools(self._model)
+            batch = Batch(
+                self._model,
+                self._cache,
+                self._plan,
+                self._sizer,
+                backlog,
+                self._split_request,
+                self._answer,
+                self.info.deterministic,
+            )
+            yield from batch.replies(cancel)
+            if not batch.resizes:
+                return
 
-        def groups() -> Iterator[Request]:
-            while not outgrown and (request := waiting.popleft() if waiting else next(source, None)) is not None:
-                for group in self._split_request(request):
-                    if outgrown:
-                        waiting.append(Request(group.prompt, group.first_index, group.count))
-                        continue
-                    prompts.update({(group.prompt.id, index): group.prompt for index in group.indices})
-                    yield group
+    def _fit_cache(self, samples: int | None, unfinished: Sequence[int]) -> None:
+        """Plan the cache for the waiting samples, and unload the model unless its cache serves them as well."""
+        plan = self._sizer.plan(samples, unfinished)
+        if self._model is not None and self._slots >= plan.slots and self._plan.context >= plan.context:
+            return
 
-        for reply in ThreadRequestPool(groups(), self._slots, cancel, partial(self._answer, self._model)).samples():
-            prompt = prompts.pop(reply.key, None)
-            lacks_room = reply.finish_reason is FinishReason.CONTEXT or Anomaly.CONTEXT_FULL in (reply.anomalies or ())
-            if prompt is None or not (lacks_room and self._may_grow):
-                yield reply
-            elif self.info.deterministic or not reply.text:  # its text must not depend on when the cache grew
-                outgrown.append(Request(prompt, reply.index))
-            else:
-                outgrown.append(Request(replace(prompt, written=reply), reply.index))
-        waiting.extendleft(outgrown)
-
-    def _enlarge_cache(self) -> None:
-        slots = self._slots
+        usual_slots = min(self._sizer.first.slots, samples or self._sizer.first.slots)
+        if plan.slots < usual_slots and plan.slots == self._sizer.fitting_slots(plan):
+            self._warn_of_memory(plan.slots, usual_slots)
         self.close()
-        self._plan = self._with_context(self._plan, min(2 * self._plan.context, self._context))
-        if self._slots < slots:
-            _log.warning("long answers fill the memory with %d samples at once; continuing with %d", slots, self._slots)
+        self._plan = plan
+
+    def _warn_of_memory(self, slots: int, usual_slots: int) -> None:
+        if not self._has_warned_of_memory:
+            _log.warning("while long answers fill the memory, %d run at once, instead of %d", slots, usual_slots)
+        self._has_warned_of_memory = True
 
     def close(self) -> None:
+        if self._cache is not None:
+            self._cache.forget_snapshots()
         if self._model is not None:
             self._model.close()
         self._model = self._cache = None
-        self._shared_prefix, self._prefix_snapshot = "", Snapshot()
 
     def _start(self, cancel: threading.Event) -> RunningModel:
         try:
             return self._build.load(self._plan, cancel)
         except (ModelError, EngineError) as error:
-            if self._short_plan is None:
+            if self._short_sizer is None:
                 raise
-            model = self._build.load(self._short_plan, cancel)
+            short_plan = self._short_sizer.plan(self._expected_samples)
+            model = self._build.load(short_plan, cancel)
             message = "the model did not load with a context of %s tokens (%s), so it gets %s"
-            _log.warning(message, f"{self._context:,}", error, f"{self._short_plan.context:,}")
+            _log.warning(message, f"{self._context:,}", error, f"{short_plan.context:,}")
 
-        self._plan = self._short_plan
-        self._context = self._plan.context
-        self.capabilities = replace(self.capabilities, lanes=self._slots, context=self._context)
+        self._plan, self._sizer, self._short_sizer = short_plan, self._short_sizer, None
+        self.capabilities = replace(self.capabilities, lanes=self._sizer.first.slots, context=self._context)
         return model
 
     def _load(self, cancel: threading.Event) -> RunningModel:
         model = self._start(cancel)
-        with on_failure(model.close):
-            prompting.check_thinking_options(self.settings, model.render, self.info.name)
-            self._check_model(model)
-            self._mark_tokens = _mark_tokens(model)
-            if self._style is PromptStyle.CHAT:
-                self._turn_ends = _unknown_turn_ends(model, self._prompts.variables)
-                self._prompts.warn_of_other_rendering(model)
-            else:
-                self._joins_indentation = token_healing.joins_indentation(lambda text: len(model.tokenize(text)))
-            has_think_budget = self.settings.think_budget is not None
-            if self._build.is_pinned and has_think_budget and thinking.THINK.end in self._template:
-                self._parser_keeps_think_tag = _parser_sees_opening(model, self._prompts.variables)
+        if not self._is_probed:
+            with on_failure(model.close):
+                self._probe(model)
+            self._is_probed = True
         return model
 
-    def _check_model(self, model: RunningModel) -> None:
-        def round_trip(text: str) -> str:
-            return "".join(piece for _, piece in model.tokenize(text))
+    def _probe(self, model: RunningModel) -> None:
+        """Check the model, and learn what only a loaded model shows."""
+        prompting.check_thinking_options(self.settings, model.render, self.info.name)
+        probes.check_model(model, self.settings.fim_template, self._plan.path)
+        self._mark_tokens = probes.mark_tokens(model)
+        if self._style is PromptStyle.CHAT:
+            self._turn_ends = probes.unknown_turn_ends(model, self._prompts.variables)
+            self._prompts.warn_of_other_rendering(model)
+        else:
+            self._joins_indentation = token_healing.joins_indentation(lambda text: len(model.tokenize(text)))
 
-        prompting.check_round_trip(round_trip, self.settings.fim_template, str(self._plan.path))
-        body = {"prompt": "?", "n_predict": 1, "n_probs": 1, "temperature": 0, "cache_prompt": False}
-        steps = model.post("/completion", body, timeout_s=None).json().get("completion_probabilities", ())
-        if any(step.get("logprob", 0) is None for step in steps):  # JSON has null for NaN
-            raise prompting.not_finite_error(self._plan.path)
+        parses_budget = self.settings.think_budget is not None and self._build.is_pinned and not self._has_segments
+        if parses_budget and thinking.THINK.end in self._template:
+            self._parser_keeps_think_tag = probes.parser_sees_opening(model, self._prompts.variables)
 
     def _check_template_shows_tools(self, model: RunningModel) -> None:
         if not self.settings.offers_tools or self._has_checked_tools:
@@ -320,6 +340,8 @@ class LlamaCppEngine:
         Without the cache, some samples share a request, unless they may end early: aborting a request ends them all.
         """
         prompt = request.prompt
+        if isinstance(request, _CachedRequest):
+            return iter([request])
         if self._cache is not None and request.count and prompt.lane is None:
             if (prefix := prompt.shared_start()) != self._shared_prefix:
                 self._shared_prefix, self._prefix_snapshot = prefix, Snapshot()
@@ -330,7 +352,9 @@ class LlamaCppEngine:
         size = min(_SAMPLES_PER_REQUEST, self._slots) if self._build.is_pinned and not may_end_early else 1
         return split_requests([request], lambda: size)
 
-    def _prefixes_to_cache(self, model: RunningModel, request: _CachedRequest, text: str) -> list[CachedPrefix]:
+    def _prefixes_to_cache(
+        self, model: RunningModel, request: _CachedRequest, text: str, prompt_tokens: Callable[[], Sequence[int]]
+    ) -> list[CachedPrefix]:
         """The parts of a prompt to cache: the prefix that it shares with others, and then all but its last token."""
         prefix_snapshot, prompt_snapshot = request.snapshots
         prefix_text = request.prompt.shared_start(text)
@@ -339,7 +363,7 @@ class LlamaCppEngine:
         may_have_several_samples = is_sampled if self._is_batch_invariant else prompt_snapshot.is_reused
         if not prefix_text and not may_have_several_samples:
             return []
-        tokens = fim.encode(text, model.prompt_tokens)
+        tokens = prompt_tokens()
         if not 1 < len(tokens) < self._plan.context:
             return []
         # Tokens are compared, because one may span the end of the prefix. It must stay shorter than ``tokens[:-1]``.
@@ -356,15 +380,13 @@ class LlamaCppEngine:
         may_think = self._style is PromptStyle.CHAT or (has_marks and self.settings.fim_template is None)
         return prompt.stop(self._style) if may_think or prompt.written else ()
 
-    def _answer(self, model: RunningModel, request: Request, pool: ThreadRequestPool) -> None:
+    def _answer(self, batch: Batch, request: Request) -> None:
         """Generate the samples of one request, and deliver each to the pool."""
-        original = prompt = request.prompt
+        model, pool, original = batch.model, batch.pool, request.prompt
+        prompt = original
         if self._style is PromptStyle.COMPLETION and prompt.written is None:
             prompt = token_healing.heal_prompt(original, joins=self._joins_indentation)
-            request = replace(request, prompt=prompt)
-
-        def deliver_restored(reply: Reply) -> None:
-            pool.deliver(token_healing.restore_reply(reply, original, prompt))
+        healed = replace(request, prompt=prompt)
 
         try:
             text = self._render_prompt(model, prompt)
@@ -374,24 +396,39 @@ class LlamaCppEngine:
             for refusal in prompting.refused_by_template(request, error):
                 pool.deliver(refusal)
             return
+
         prompt_fields, opening_tag = self._prompt_fields(prompt, text)
-        stops, settings = self._client_side_stops(prompt), self.settings.of(prompt)
-        stream = Stream(request, self._style, deliver_restored, opening_tag, stops, settings, self._may_grow)
+        tokens = cache(lambda: fim.encode(text, model.prompt_tokens))  # only asked for if they are needed
         if text.startswith(fim.CODESTRAL_START):
-            prompt_fields["prompt"] = fim.encode(text, model.prompt_tokens)
-        body = self._body(request) | prompt_fields | {"timings_per_token": stream.ends_early or bool(prompt.tools)}
+            prompt_fields["prompt"] = tokens()
+        stops, settings = self._client_side_stops(prompt), self.settings.of(prompt)
+        stream = Stream(healed, self._style, pool.deliver, opening_tag, stops, settings, self._may_grow, original)
+        body = self._body(healed) | prompt_fields | {"timings_per_token": stream.ends_early or bool(prompt.tools)}
+
         next_prompt_may_start = cache(pool.prefill_done)  # `cache` makes repeated calls harmless
         if not self.on_processors or self.settings.reuses_prompts:  # texts need not be reproducible
             next_prompt_may_start()
-        with ExitStack() as reserved:
-            if self._cache is not None and isinstance(request, _CachedRequest):
-                prefixes = self._prefixes_to_cache(model, request, text)
-                slot = reserved.enter_context(self._cache.slot_with(prefixes))
-                body |= {"id_slot": slot, "cache_prompt": bool(prefixes) or not self._is_batch_invariant}
-                if prefixes and self._cache.may_overlap(slot):
-                    next_prompt_may_start()
-            if not pool.stopped():
-                _generate(model, body, stream, next_prompt_may_start, pool.stopped)
+        if batch.cache is None or not isinstance(healed, _CachedRequest):
+            batch.generate(body, stream, next_prompt_may_start)
+            return
+
+        segments = None
+        if self._has_segments and "prompt" in body and body["max_tokens"] > FIRST_TOKENS:
+            segments = Segments(tokens(), body["max_tokens"], body.get("reasoning_budget_tokens"))
+            if not batch.has_room(segments):
+                batch.leave(request, segments)
+                next_prompt_may_start()
+                return
+
+        prefixes = self._prefixes_to_cache(model, healed, text, tokens)
+        body["cache_prompt"] = bool(prefixes) or not self._is_batch_invariant
+        with batch.cache.slot_with(prefixes) as seat:
+            if prefixes and batch.cache.may_overlap(seat.slot):
+                next_prompt_may_start()
+            if segments is None:
+                batch.generate(body | {"id_slot": seat.slot}, stream, next_prompt_may_start)
+            else:
+                batch.write(Answer(body | {"timings_per_token": True}, stream, segments), seat, next_prompt_may_start)
 
     def _body(self, request: Request) -> JSONObject:
         prompt, settings = request.prompt, self.settings.of(request.prompt)
@@ -464,26 +501,14 @@ def _budget_fields(tokens: int, marks: thinking.Marks, *, is_open: bool) -> JSON
     }
 
 
-def _generate(
-    model: RunningModel, body: JSONObject, stream: Stream, on_chunk: Callable[[], None], stopped: Callable[[], bool]
-) -> None:
-    errors: list[Exception] = []
-    problem_id = stream.request.prompt.id
-
-    def receive(chunk: dict[str, Any]) -> bool:  # True ends the call; exceptions cannot pass through C++
-        on_chunk()
-        try:
-            stream.receive(chunk)
-        except Exception as error:
-            errors.append(error)
-        return bool(errors) or stopped() or (stream.ends_early and not stream.missing)
-
-    with convert_errors(Exception, to=EngineError, prefix=f"llama.cpp failed on problem '{problem_id}'"):
-        model.generate(body, receive)
-    if errors:
-        raise errors[0]
-    if stream.missing and not stopped():
-        raise EngineError(f"llama.cpp left {stream.missing} samples of problem '{problem_id}' unfinished")
+def _server_options(options: LlamaOptions, settings: SamplingSettings, *, on_gpu: bool) -> LlamaOptions:
+    """The user's options, with the defaults that depend on the device and the kind of work."""
+    if settings.reuses_prompts and not on_gpu:
+        return options.for_long_prompts()
+    # No unified cache for conversations or a fixed context: long sequences slow all slots, and none has a limit.
+    if on_gpu and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
+        return replace(options, kv_unified=True)
+    return options
 
 
 def sampler_fields(settings: SamplingSettings) -> JSONObject:
@@ -495,68 +520,3 @@ def sampler_fields(settings: SamplingSettings) -> JSONObject:
         **{LLAMACPP_NAMES.get(name, name): value for name, value in (OFF_VALUES | settings.controls).items()},
         **negligible_tokens.prefilter_fields(settings, penalties=True),
     }
-
-
-def _unknown_turn_ends(model: RunningModel, arguments: JSONObject) -> list[str]:
-    """The special token with which the chat template ends an answer, if llama.cpp would generate past it."""
-    answer = "an answer"
-    turns = (("user", "a question"), ("assistant", answer), ("user", "another question"))
-    try:
-        text = model.render([{"role": role, "content": content} for role, content in turns], arguments, "a question")
-    except TemplateRefused:
-        return []
-    tokens_after = model.tokenize(text.rpartition(answer)[2].strip()) if answer in text else []
-    if not tokens_after or thinking.is_mark(tokens_after[0][1]) or not model.is_special(tokens_after[0][1]):
-        return []
-    token, piece = tokens_after[0]
-    # Force the model to write that token, and see whether llama.cpp stops there.
-    body = {"prompt": "?", "n_predict": 2, "temperature": 0, "logit_bias": [[token, 1e4]], "cache_prompt": False}
-    return [piece] if model.post("/completion", body).json().get("stop_type") == "limit" else []
-
-
-def _mark_tokens(model: RunningModel) -> dict[thinking.Marks, list[str]]:
-    """The kinds of thinking tags that the model has tokens for, each with those tokens.
-
-    llama.cpp would drop these special tokens from the text unless a request lists them. The tokens of other kinds of
-    tags are left out, because one of them may be the model's EOS, as ``<|end|>`` is for Phi.
-    """
-
-    def tokens(text: str) -> list[str]:
-        return [piece for _, piece in model.tokenize(text) if thinking.is_mark(piece)]
-
-    known_marks = (marks for marks in thinking.MARKS if tokens(marks.start + marks.end))
-    return {marks: tokens(marks.start + marks.between + marks.end) for marks in known_marks}
-
-
-def _parser_sees_opening(model: RunningModel, arguments: JSONObject) -> bool:
-    """Whether llama.cpp's parser of chat answers keeps the opening thinking tag when the chat template writes it."""
-    messages = [{"role": "user", "content": "?"}]
-    if not thinking.trailing_start_mark(model.render(messages, arguments, "a question")):
-        return True
-    reply = model.post(
-        "/v1/chat/completions", {"messages": messages, "chat_template_kwargs": arguments, "max_tokens": 1}
-    ).json()
-    return any(thinking.thinks(choice["message"]["content"]) for choice in reply.get("choices", ()))
-
-
-def _choose_context(chosen: int | None, needed: int, max_context: int | None) -> int:
-    """The context length of one slot, in tokens: the user's choice, or what the longest prompt and answer need."""
-    if chosen is None:
-        return min(needed, max_context or _DEFAULT_CONTEXT)
-    if max_context is not None and chosen > max_context:  # llama.cpp would silently shorten it
-        raise ModelError(
-            f"--engine-option context={chosen}: the model has a context of {max_context}; give that or less"
-        )
-    return chosen
-
-
-def _choose_slot_count(slot_bytes: int, checkpoint_bytes: int, weight_bytes: int, gpus: Sequence[Gpu]) -> int:
-    """The number of concurrent samples: as many as are fast and have room for their caches and checkpoints."""
-    main_memory = _KV_FRACTION * os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    if not gpus:
-        return max(1, min(_CPU_SLOTS, int(main_memory / max(1, slot_bytes + checkpoint_bytes))))
-    free = sum(gpu.free_bytes for gpu in gpus)
-    # If the weights do not fit, llama.cpp keeps some layers on the CPU, and each slot moves more of them there.
-    gpu_memory = max(_GPU_KV_FRACTION * (free - weight_bytes), free / 10)
-    fitting = min(gpu_memory / max(1, slot_bytes), main_memory / max(1, checkpoint_bytes))
-    return max(1, min(_MAX_GPU_SLOTS, int(fitting)))

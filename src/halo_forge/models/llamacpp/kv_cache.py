@@ -55,6 +55,10 @@ def checkpoint_bytes(header: GGUFHeader, context: int, options: LlamaOptions) ->
     return int(CONTEXT_CHECKPOINTS * total)
 
 
+def has_sliding_window(header: GGUFHeader) -> bool:
+    return any(_Layer(header, index).window for index in range(header.layers - 1))
+
+
 class _Layer:
     def __init__(self, header: GGUFHeader, index: int) -> None:
         self._header, self._index = header, index

@@ -22,7 +22,6 @@ from typing import Any
 from halo_forge._util.child import run_child
 from halo_forge._util.image_parts import require_parts
 from halo_forge.errors import ModelError, first_line
-from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.gguf import file_size, read_header
 from halo_forge.models.llamacpp.build import (
     Build,
@@ -35,6 +34,7 @@ from halo_forge.models.llamacpp.build import (
     usable_gpu_bytes,
 )
 from halo_forge.models.llamacpp.kv_cache import CONTEXT_CHECKPOINTS, slot_bytes
+from halo_forge.models.llamacpp.native import import_xllamacpp, instructions_in_use
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
@@ -57,9 +57,7 @@ PROBE = (
 def gpus() -> list[Gpu]:
     """The GPUs that the installed build of xllamacpp finds. It puts a model on them by default."""
     require_parts("llamacpp")
-    limit_openmp_spinning()
-    import xllamacpp
-
+    xllamacpp = import_xllamacpp()
     return [
         Gpu(device["name"], device["memory_free"], device["type"].name == _INTEGRATED, device["description"])
         for device in xllamacpp.get_device_info()
@@ -69,9 +67,7 @@ def gpus() -> list[Gpu]:
 
 def parameters(plan: ServerPlan) -> Any:
     """The ``CommonParams`` of a server."""
-    limit_openmp_spinning()
-    import xllamacpp
-
+    xllamacpp = import_xllamacpp()
     params = xllamacpp.CommonParams()
     params.model.path = str(plan.path)
     params.n_ctx = plan.context * plan.slots
@@ -80,6 +76,8 @@ def parameters(plan: ServerPlan) -> Any:
         params.n_gpu_layers = 0
         params.cpuparams.n_threads = params.cpuparams_batch.n_threads = len(os.sched_getaffinity(0))
         params.flash_attn_type = xllamacpp.llama_flash_attn_type.LLAMA_FLASH_ATTN_TYPE_DISABLED
+    if not plan.maps_weights:
+        params.load_mode = xllamacpp.llama_load_mode.LLAMA_LOAD_MODE_NONE
     _apply_options(plan.options, params)
     params.reasoning_format = xllamacpp.common_reasoning_format.COMMON_REASONING_FORMAT_NONE
     params.sampling.generation_prompt = DUMMY_OPENING_TAG
@@ -97,8 +95,7 @@ def parameters(plan: ServerPlan) -> Any:
 
 
 def _apply_options(options: LlamaOptions, params: Any) -> None:
-    import xllamacpp
-
+    xllamacpp = import_xllamacpp()
     if options.gpu_layers is not None:
         params.n_gpu_layers = options.gpu_layers
     if options.threads is not None:
@@ -124,8 +121,7 @@ class LoadedModel(RunningModel):
 
     def __init__(self, plan: ServerPlan) -> None:
         params = parameters(plan)
-        import xllamacpp
-
+        xllamacpp = import_xllamacpp()
         snapshots = snapshot_directory()
         params.slot_save_path = snapshots.name + os.sep
         try:
@@ -161,8 +157,7 @@ def _diagnose_load_failure(plan: ServerPlan) -> str | None:
 
 def _load_with_errors_shown(plan: ServerPlan) -> None:
     params = parameters(plan)
-    import xllamacpp
-
+    xllamacpp = import_xllamacpp()
     params.verbosity = _ERRORS_ONLY
     params.fit_params = False  # memory fitting logs harmless errors, which would hide the real one
     with suppress(RuntimeError):  # a failure leads to a normal exit, which flushes the log
@@ -173,7 +168,9 @@ def _load_with_errors_shown(plan: ServerPlan) -> None:
 def build() -> Build:
     """The build of llama.cpp that is installed with halo-forge (the package xllamacpp)."""
     require_parts("llamacpp")
-    return Build("llamacpp", "xllamacpp", version("xllamacpp"), tuple(gpus()), _load, is_pinned=True)
+    found, instructions = tuple(gpus()), "+".join(instructions_in_use())
+    name = f"{version('xllamacpp')} with {instructions}" if instructions else version("xllamacpp")
+    return Build("llamacpp", "xllamacpp", name, found, _load, is_pinned=True)
 
 
 def _load(plan: ServerPlan, cancel: threading.Event) -> LoadedModel:

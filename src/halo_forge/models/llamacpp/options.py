@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import hashlib
 import os
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import ModelError, did_you_mean, quote
 from halo_forge.host import local_path
 
@@ -62,6 +64,7 @@ class LlamaOptions:
     ubatch_size: int | None = None  # how many tokens of a prompt are computed at once
     kv_unified: bool | None = None  # whether all slots share one KV cache
     gpus_per_replica: int | None = None  # with ``--gpus``, over how many cards each copy is split
+    args: tuple[str, ...] = ()  # further flags for the user's llama-server; see `user_args`
 
     @classmethod
     def parse(cls, options: Mapping[str, str]) -> LlamaOptions:
@@ -77,7 +80,7 @@ class LlamaOptions:
                 )
             if name in values:
                 raise ModelError(f"--engine-option {name} is given twice; give it once")
-            values[name] = _template_file(text) if name == "chat_template" else _parse_value(name, text.strip().lower())
+            values[name] = _parse_value(name, text)
         is_cache_quantized = CACHE_BYTES[values.get("cache_type", "f16")] < CACHE_BYTES["f16"]
         if is_cache_quantized:
             if values.get("flash_attention") is False:
@@ -95,6 +98,7 @@ class LlamaOptions:
             "flash_attention": {True: "on", False: "off", None: None}[self.flash_attention],
             "ubatch_size": self.ubatch_size,
             "chat_template": None if template is None else hashlib.sha256(template.encode()).hexdigest()[:8],
+            "args": without_home(shlex.join(self.args)) or None,
         }
         return [f"{name}={value}" for name, value in values.items() if value is not None]
 
@@ -126,7 +130,20 @@ def _template_file(text: str) -> Path:
     return path
 
 
-def _parse_value(name: str, text: str) -> int | str | bool:
+def _split_args(text: str) -> tuple[str, ...]:
+    try:
+        return tuple(map(os.path.expanduser, shlex.split(text)))
+    except ValueError as error:
+        raise ModelError(f"--engine-option args={quote(text)}: {str(error).lower()}; write it as for a shell") from None
+
+
+def _parse_value(name: str, text: str) -> object:
+    if name == "chat_template":
+        return _template_file(text)
+    if name == "args":
+        return _split_args(text)
+
+    text = text.strip().lower()
     if name in _INTEGER_RANGES:
         low, high = _INTEGER_RANGES[name]
         if text.isascii() and text.isdecimal() and len(text) < 10 and low <= int(text) <= high:

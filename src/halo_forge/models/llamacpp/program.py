@@ -3,8 +3,8 @@
 It listens on loopback and requires a random API key, which it gets through an environment variable.
 
 Limits: the user's ``LLAMA_ARG_*`` variables are not passed on, because they could change the text without a trace in
-the result. For what ``--engine-option`` lacks, start the server yourself and give its URL to ``--model``. llama-server
-always reads its ``config.ini`` files, so their hash becomes a part of the engine's version.
+the result. ``--engine-option args=…`` takes their place. llama-server always reads its ``config.ini`` files, so their
+hash becomes a part of the engine's version.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -45,6 +45,7 @@ from halo_forge.models.llamacpp.build import (
 )
 from halo_forge.models.llamacpp.kv_cache import CONTEXT_CHECKPOINTS
 from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.user_args import check_args, has_draft_model
 from halo_forge.types import JSONObject
 
 _log = logging.getLogger(__name__)
@@ -73,11 +74,7 @@ _INTEGRATED_GPU_NAME = re.compile(
 
 def build() -> Build:
     """Read the version and GPUs of the ``llama-server`` on the ``PATH``. Raises `EngineUnfit` if none works."""
-    program = shutil.which(NAME)
-    if program is None:
-        raise EngineUnfit(
-            f"there is no {NAME} on the PATH; install llama.cpp (see halo-forge manual engines), or leave --engine out"
-        )
+    program = _find_program("leave --engine out")
     version_line = re.search(r"^version: (.*)", _run_with_option(program, "--version"), re.MULTILINE)
     version = "-".join(re.findall(r"[\w.]+", version_line[1])) if version_line else "0"
     files = _config_files()
@@ -90,6 +87,19 @@ def build() -> Build:
     return Build(
         engine=NAME, program=NAME, version=version, gpus=all_gpus, load=load, is_pinned=False, settings=settings
     )
+
+
+def check_user_args(args: Sequence[str]) -> None:
+    """Raise `ModelError` if ``--engine-option args=…`` has a flag that the server must not get."""
+    check_args(args, _run_with_option(_find_program("leave --engine-option args out"), "--help"))
+
+
+def _find_program(alternative: str) -> str:
+    if (program := shutil.which(NAME)) is None:
+        raise EngineUnfit(
+            f"there is no {NAME} on the PATH; install llama.cpp (see halo-forge manual engines), or {alternative}"
+        )
+    return program
 
 
 def listed_gpus(listing: str) -> tuple[Gpu, ...]:
@@ -213,8 +223,11 @@ def _load(program: str, is_old_build: bool, plan: ServerPlan, cancel: threading.
     command += _arguments(help_text, plan.options, on_gpu=bool(plan.gpus))
     if plan.gpus and not is_old_build:  # see `_QUIET_BUILD`
         command += ["--verbosity", "4"]
+    command += plan.options.args
+    saves_slots = "--slot-save-path" in help_text and not has_draft_model(plan.options.args, help_text)
+
     for _ in range(_PORT_ATTEMPTS):
-        model = _StartedModel(command, saves_slots="--slot-save-path" in help_text)
+        model = _StartedModel(command, saves_slots=saves_slots)
         with on_failure(model.close):
             if model.wait_until_loaded(cancel):
                 model.placement = placement(plan.gpus, *model.offloaded_layers())
@@ -223,7 +236,8 @@ def _load(program: str, is_old_build: bool, plan: ServerPlan, cancel: threading.
         model.close()
         if "bind" not in reason:  # only a port that was taken is worth another attempt
             break
-    raise ModelError(f"{program} cannot load {plan.path} ({reason}); to try another build, add --engine llamacpp")
+    advice = "check --engine-option args" if plan.options.args else "to try another build, add --engine llamacpp"
+    raise ModelError(f"{program} cannot load {plan.path} ({reason}); {advice}")
 
 
 def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[str]:

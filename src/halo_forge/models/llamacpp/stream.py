@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from halo_forge.errors import EngineError
-from halo_forge.models import prompting
+from halo_forge.models import prompting, token_healing
 from halo_forge.models.answer_watch import Ending, EndRule
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -31,6 +31,7 @@ class Stream:
         stops: stop sequences that llama.cpp was not given.
         settings: those of the prompt.
         may_grow: whether the engine can enlarge its cache. If a shared one is full, the answer is delivered as cut.
+        unhealed: the prompt before `token_healing`, whose held-back end is taken off the answers.
         missing: number of samples that are not delivered yet.
     """
 
@@ -41,6 +42,7 @@ class Stream:
     stops: tuple[str, ...] = ()
     settings: SamplingSettings = field(default_factory=SamplingSettings)
     may_grow: bool = False
+    unhealed: Prompt | None = None
     missing: int = field(init=False)
     _rule: EndRule = field(init=False)
     _pieces: list[list[str]] = field(init=False)
@@ -101,6 +103,11 @@ class Stream:
             self.deliver(self.request.refused(message)[0])
         else:
             raise EngineError(f"llama.cpp refused problem '{prompt.id}': {message}")
+
+    @property
+    def is_thinking(self) -> bool:
+        """Whether the answer has not finished its thinking. It is only known if the stream `ends_early`."""
+        return self._rule.watch.is_thinking
 
     @property
     def ends_early(self) -> bool:
@@ -171,7 +178,8 @@ class Stream:
             **usage.fields(),
         )
 
-        self.deliver(prompting.with_full_context(reply, min(self._rule.limit, self.settings.max_total_tokens)))
+        reply = prompting.with_full_context(reply, min(self._rule.limit, self.settings.max_total_tokens))
+        self.deliver(token_healing.restore_reply(reply, self.unhealed or prompt, prompt))
 
 
 def _whole_usage(written: Reply, pieces: list[str], new_tokens: int) -> Usage:
