@@ -1,14 +1,17 @@
-"""Do halo-forge's settings hold llama.cpp back? Three measurements that need no GPU.
+"""Do halo-forge's settings hold llama.cpp back? Four measurements that need no GPU.
 
     python benchmarks/llama_cpp.py threads     tokens a second for each way of waiting; needs an idle machine
     python benchmarks/llama_cpp.py passes      passes of the model for each step, with the arguments for a GPU
     python benchmarks/llama_cpp.py sampling    CPU time to choose a token from a vocabulary of Qwen's size
+    python benchmarks/llama_cpp.py batch MODEL.gguf PROGRAM
+                                               16 answers, against llama-batched-bench; needs an idle machine
 
 Limits: passes are counted and not timed, and "the backend" that samples is the CPU.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import statistics
 import subprocess
@@ -175,9 +178,28 @@ def sampling() -> None:
         print(f"| {name} | {1000 * statistics.median(times):.2f} |")
 
 
+def batch(model: str, program: str) -> None:
+    """Both compute one prompt, and then 128 tokens of 16 sequences. Only the engine samples and streams them."""
+    count, length = 16, 128
+    print("| threads | engine, tokens/s | `llama-batched-bench` | ratio |\n|---|--:|--:|--:|")
+    for threads in (1, 2):
+        settings, options = SamplingSettings(max_tokens=length), LlamaOptions(threads=threads)
+        with closing(LlamaCppEngine(Path(model), settings, 100, options=options)) as engine:
+            engine.load_model(NEVER)
+            started = time.monotonic()
+            replies = list(engine.reply(requests(1, count), NEVER))
+            ours = sum(reply.n_tokens or 0 for reply in replies) / (time.monotonic() - started)
+
+        sizes = f"-c {count * 512} -npp {replies[0].prompt_tokens} -ntg {length} -npl {count} -t {threads}"
+        command = [program, "-m", model, *sizes.split(), "-pps", "-fa", "off", "--output-format", "jsonl"]
+        output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+        theirs = count * length / json.loads(output[output.index("{") : output.rindex("}") + 1])["t"]
+        print(f"| {threads} | {ours:.1f} | {theirs:.1f} | {ours / theirs:.2f} |")
+
+
 if __name__ == "__main__":
     if sys.argv[1] == "generate":
         generate(sys.argv[2])
     else:
         print(measured_on(os.getloadavg()[0]), end="\n\n")
-        {"threads": threads, "passes": passes, "sampling": sampling}[sys.argv[1]]()
+        {"threads": threads, "passes": passes, "sampling": sampling, "batch": batch}[sys.argv[1]](*sys.argv[2:])

@@ -33,7 +33,7 @@ def test_the_server_runs_with_the_options(engine: str, model_path: Path) -> None
     if engine == "llama-server":
         own_llama_server()
     with closing(open_engine(request(model_path, engine, OPTIONS))) as opened:
-        (reply,) = opened.reply([Request(Prompt("p", (Message("user", "Hi."),)))], threading.Event())
+        reply, *_ = opened.reply([Request(Prompt("p", (Message("user", "Hi."),)), 0, 4)], threading.Event())
         properties = opened._model._client.get("/props").json()
         if engine == "llama-server":
             command = " ".join(psutil.Process(opened._model.process.pid).cmdline())

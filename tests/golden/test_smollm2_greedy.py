@@ -9,6 +9,7 @@ import pytest
 
 from halo_forge.models import llamacpp
 from halo_forge.models.base import GenerationRequest, SamplingSettings
+from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem
 
@@ -18,10 +19,9 @@ TEXT = "```python\ndef add_two_numbers(num1, num2):"
 
 
 @pytest.mark.parametrize("slots", [*(pytest.param(n, marks=pytest.mark.nightly) for n in (1, 3)), 16])
-def test_the_greedy_text(slots: int, model_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(llamacpp.engine, "_CPU_SLOTS", slots)
+def test_the_greedy_text(slots: int, model_path: Path) -> None:
     settings = SamplingSettings(temperature=0.0, max_tokens=16)
-    sampler = SingleTurn(llamacpp.LlamaCppEngine(model_path, settings, 100))
+    sampler = SingleTurn(llamacpp.LlamaCppEngine(model_path, settings, 100, options=LlamaOptions(slots=slots)))
     requests = [GenerationRequest(COMPANY, 0, 2), GenerationRequest(PROBLEM, 0, 4)]
     samples = [s for s in sampler.generate(requests, threading.Event()) if s.problem_id == PROBLEM.id]
     sampler.close()

@@ -136,7 +136,7 @@ def build(step: Callable[[str], AbstractContextManager[None]], tick: Callable[[]
 def _require_tools() -> str:
     """The path of cmake. Raises `ModelError` with all that is missing."""
     cmake, missing = _cmake(), []
-    if not any(map(shutil.which, (os.environ.get("CXX") or "c++", "g++", "clang++"))):
+    if not any(map(shutil.which, ("c++", "g++", "clang++"))):
         missing.append("a C++ compiler (Debian's package g++)")
     if not shutil.which("make"):
         missing.append("make")

@@ -39,7 +39,8 @@ _ONLY_FOR_SPEED = "--backend-sampling"  # it is listed with the samplers
 def check_args(args: Sequence[str], help_text: str) -> None:
     """Raise `ModelError` for the first flag that is refused."""
     for flag, spellings, section in _flags(args, help_text):
-        names = [spelling.removeprefix("--") for spelling in spellings]
+        # The help lists a flag together with its opposite.
+        names = [name.lstrip("-") for name in spellings if ("-no-" in name) == ("-no-" in flag)]
         reasons = [why for pattern, why in _REFUSED.items() if any(re.fullmatch(pattern, name) for name in names)]
         if "sampling" in section and _ONLY_FOR_SPEED not in spellings:
             reasons.append(_SAMPLING)
@@ -67,4 +68,4 @@ def _flags(args: Sequence[str], help_text: str) -> Iterator[tuple[str, list[str]
     for word in args:
         if flag := _FLAG.fullmatch(word.partition("=")[0]):
             name = flag[0].replace("_", "-")  # as llama-server reads it
-            yield flag[0], *known.get(name, ([name], ""))
+            yield name, *known.get(name, ([name], ""))
