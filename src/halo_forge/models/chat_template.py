@@ -3,6 +3,9 @@
 llama.cpp has its own Jinja implementation, and sets variables that transformers leaves undefined. The authors of a
 template test it with transformers, so that rendering is the reference for every engine.
 
+Many templates print today's date, which changes nearly every greedy text from one day to the next. So local engines and
+training give them `FIXED_DATE`.
+
 Limits: conversations with tools are not rendered here.
 """
 
@@ -23,7 +26,11 @@ from halo_forge.types import JSONObject
 _log = logging.getLogger(__name__)
 
 QUESTION: list[JSONObject] = [{"role": "user", "content": "a question"}]
+FIXED_DATE = datetime(2027, 1, 1)
+TODAY = "today"  # as the `template_date` of a model whose template can't be given a date
 _ANSWER = "an answer"
+_DATE_CALL = re.compile(r"""\bstrftime_now\(\s*(["'])([^"'\\]*)\1\s*\)""")  # strftime_now("%d %B %Y")
+_READS_CLOCK = re.compile(r"\bstrftime_now\s*\(|\{\{[^}]*\b(currentDate|yesterdayDate)\b")  # Jinja's, and Ollama's
 _HARD_CODED_DATE = re.compile(r"""set date_string = ["']([^"']+)["']""")  # set date_string = "26 Jul 2024"
 _EXCERPT_CHARS = 40  # how much of each rendering a warning quotes
 
@@ -38,10 +45,15 @@ class ChatTemplate:
         self.source = source
         self._tokens = {"bos_token": bos_token, "eos_token": eos_token}
 
+    def at_fixed_date(self) -> ChatTemplate:
+        """The template with `FIXED_DATE` written into it, because llama.cpp's clock can't be replaced."""
+        source = _DATE_CALL.sub(lambda call: f"{call[1]}{FIXED_DATE.strftime(call[2])}{call[1]}", self.source)
+        return self if source == self.source else ChatTemplate(source, **self._tokens)
+
     @property
     def fixed_date(self) -> JSONObject:
         """The variable that keeps a template's hard-coded date (Llama 3.1), which llama.cpp would set to today."""
-        match = None if "strftime_now" in self.source else _HARD_CODED_DATE.search(self.source)
+        match = None if prints_date(self.source) else _HARD_CODED_DATE.search(self.source)
         return {} if match is None else {"date_string": match[1]}
 
     def question(self, variables: JSONObject) -> str | None:
@@ -96,6 +108,11 @@ class ChatTemplate:
         environment.filters["tojson"] = lambda value, **options: json.dumps(value, **{"ensure_ascii": False} | options)
         environment.globals |= {"raise_exception": _refuse, "strftime_now": lambda form: datetime.now().strftime(form)}
         return environment.from_string(self.source)
+
+
+def prints_date(template: str) -> bool:
+    """Whether a template of Jinja or of Ollama asks for today's date."""
+    return _READS_CLOCK.search(template) is not None
 
 
 def _refuse(message: str) -> NoReturn:

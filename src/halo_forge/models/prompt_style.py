@@ -50,6 +50,7 @@ class PromptChoice:
     reason: str  # completes "chat prompts, because …"
     thinking: bool | None = None  # whether the template's switch for thinking is on; `None` if absent or unknown
     warning: str | None = None  # why these prompts may not suit the model, with a remedy
+    date: str | None = None  # the date that the template prints, such as 2027-01-01, or `chat_template.TODAY`
 
 
 class TurnEnd(NamedTuple):

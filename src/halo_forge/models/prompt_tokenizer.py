@@ -13,7 +13,7 @@ from halo_forge.answers.extract.early_stop import POSSIBLE_END
 from halo_forge.errors import ModelError, TemplateRefused, first_line
 from halo_forge.models import fim, prompting, token_healing
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import QUESTION, thinking_in_effect
+from halo_forge.models.chat_template import FIXED_DATE, QUESTION, prints_date, thinking_in_effect
 from halo_forge.models.directories import Checkpoint
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.prompt_style import (
@@ -55,6 +55,7 @@ class PromptTokenizer:
         self._is_mistral = type(tokenizer).__name__ == "MistralCommonBackend"
         self.has_template = not self._is_mistral  # whether `render_messages` can be used
         self.can_chat = can_chat = self._is_mistral or bool(tokenizer.chat_template)
+        self._has_date = not self._is_mistral and prints_date(str(tokenizer.chat_template))
         tokenizer_eos = set() if tokenizer.eos_token_id is None else {tokenizer.eos_token_id}
         turn_end = self._turn_end_ids() if can_chat else set()
         evidence = partial(self._detect_style, weights, turn_end, eos_token_ids | tokenizer_eos)
@@ -92,6 +93,8 @@ class PromptTokenizer:
         if self.style is not PromptStyle.CHAT:
             return self._choice
         choice = replace(self._choice, thinking=thinking_in_effect(self.settings, self._render_test_question))
+        if self._has_date:
+            choice = replace(choice, date=FIXED_DATE.date().isoformat())
         rendered = self._render_test_question(self.settings.template_arguments)
         if rendered is not None and QUESTION[0]["content"] not in rendered:  # as some vision templates do
             return replace(choice, warning="the chat template leaves the question out; give --prompt-style completion")
@@ -138,7 +141,9 @@ class PromptTokenizer:
 
         `options` are the keywords of transformers' ``apply_chat_template``, and the template's variables.
         """
-        defaults = {"tokenize": False, "return_dict": False, "add_generation_prompt": True}
+        defaults: JSONObject = {"tokenize": False, "return_dict": False, "add_generation_prompt": True}
+        if self._has_date:
+            defaults["strftime_now"] = FIXED_DATE.strftime
         try:
             return self._tokenizer.apply_chat_template(messages, **defaults | options)
         except Exception as error:  # a template is third-party code and may raise anything

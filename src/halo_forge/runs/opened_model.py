@@ -14,6 +14,7 @@ from pathlib import Path
 from halo_forge.models import fim, gguf
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, capabilities
 from halo_forge.models.cards import card_count, cards_per_replica, idle_note
+from halo_forge.models.chat_template import TODAY
 from halo_forge.models.defaults import describe_sampling, with_model_sampling
 from halo_forge.models.description import UNMERGED
 from halo_forge.models.directories import Checkpoint, resolve
@@ -81,6 +82,8 @@ class OpenedModel:
         model = ModelRecord.of({**self._facts(), "name": self.request.name, "size_bytes": self.size_bytes})
         if stored.prompt_style is not None:
             model = replace(model, prompt_style=stored.prompt_style, thinking=stored.thinking)
+        if model.template_date is not None:  # an earlier release has let the template print the day of its samples
+            model = replace(model, template_date=stored.template_date or TODAY)
         if stored.lacks_template:  # the stored style is the one that was assumed before the first request
             model = replace(model, prompt_style=PromptStyle.COMPLETION.value)
 
@@ -105,6 +108,8 @@ class OpenedModel:
             facts["stages"] = list(stages)
         if (choice := prompt_choice(self.engine)) is not None:
             facts |= {"prompt_style": choice.style.value, "thinking": choice.thinking}
+            if choice.date is not None:
+                facts["template_date"] = choice.date
         return facts
 
     def announce(self, listener: Listener) -> None:

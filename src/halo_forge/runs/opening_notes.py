@@ -9,6 +9,7 @@ from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.models import fim
 from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings, runs_on_this_cpu
+from halo_forge.models.chat_template import TODAY
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import SERVER
@@ -63,6 +64,8 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
         yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
         if choice.warning is not None:
             yield Note.warning(choice.warning)
+        if choice.date == TODAY:
+            yield Note("note: the chat template prints today's date, so its texts are not reproducible on another day")
     if settings.prompt_revision != new.prompt_revision:
         yield kept_revision_note(settings.prompt_revision, new.prompt_revision)
     kept, usual = settings.limit, new.limit

@@ -60,7 +60,7 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
     """Compare a file's tokenizer, chat template and end tokens with those of `model`."""
     header = read_header(gguf)
     prompts = GgufPrompts(gguf, header, LlamaOptions(), model.settings)
-    with closing(LoadedModel(ServerPlan(gguf))) as server:
+    with closing(LoadedModel(ServerPlan(gguf, template=prompts.dated_template))) as server:
         differences = []
         if [token for token, _ in server.tokenize(PROBE)] != model.encode_answer(PROBE):
             differences.append("tokenizer: the file splits a text into other tokens than the model")

@@ -164,6 +164,7 @@ class ServerPlan:
     options: LlamaOptions = field(default_factory=LlamaOptions)
     gpus: tuple[Gpu, ...] = ()  # those that it will use; see `used_gpus`
     maps_weights: bool = True  # whether the file is mapped into memory, and not read
+    template: str | None = None  # replaces the chat template of the file, and that of `options`
 
 
 @dataclass(frozen=True, slots=True)

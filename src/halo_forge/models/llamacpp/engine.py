@@ -138,7 +138,8 @@ class LlamaCppEngine:
             deterministic=build.is_pinned and self._is_batch_invariant and header.matrix_types <= _INVARIANT_TYPES,
         )
 
-        plan = ServerPlan(path, options=_server_options(options, settings, on_gpu=bool(gpus)), gpus=gpus)
+        server_options = _server_options(options, settings, on_gpu=bool(gpus))
+        plan = ServerPlan(path, options=server_options, gpus=gpus, template=self._prompts.dated_template)
         if not gpus and header.matrix_types & _REPACKED_TYPES and file_size(path) < free_memory() / 2:
             plan = replace(plan, maps_weights=False)
         reproduces_revision_1 = self.info.deterministic and settings.uses_prompt_revision_1

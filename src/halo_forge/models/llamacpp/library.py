@@ -79,6 +79,8 @@ def parameters(plan: ServerPlan) -> Any:
     if not plan.maps_weights:
         params.load_mode = xllamacpp.llama_load_mode.LLAMA_LOAD_MODE_NONE
     _apply_options(plan.options, params)
+    if plan.template is not None:
+        params.chat_template = plan.template
     params.reasoning_format = xllamacpp.common_reasoning_format.COMMON_REASONING_FORMAT_NONE
     params.sampling.generation_prompt = DUMMY_OPENING_TAG
     params.kv_unified = bool(plan.options.kv_unified)

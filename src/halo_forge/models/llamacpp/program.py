@@ -24,6 +24,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -215,6 +216,13 @@ class _StartedModel(RunningModel):
 
 
 def _load(program: str, is_old_build: bool, plan: ServerPlan, cancel: threading.Event) -> RunningModel:
+    if plan.template is not None:  # the server reads it only while it starts
+        with tempfile.NamedTemporaryFile("w", encoding="utf-8", suffix=".jinja") as template:
+            template.write(plan.template)
+            template.flush()
+            options = replace(plan.options, chat_template=Path(template.name))
+            return _load(program, is_old_build, replace(plan, options=options, template=None), cancel)
+
     for file in _config_files():
         _log.warning("%s may take options from %s, which can change the model's text", NAME, file)
     command = [program, "--model", str(plan.path)]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from halo_forge.errors import TemplateRefused
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import QUESTION, thinking_in_effect
+from halo_forge.models.chat_template import FIXED_DATE, QUESTION, TODAY, prints_date, thinking_in_effect
 from halo_forge.models.gguf import GGUFHeader
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -22,11 +22,15 @@ class GgufPrompts:
     Attributes:
         variables: the variables for the chat template. llama.cpp would enable thinking and set today's date, so these
             include the template's own defaults.
+        dated_template: the template with a fixed date, if it would print today's.
     """
 
     def __init__(self, path: Path, header: GGUFHeader, options: LlamaOptions, settings: SamplingSettings) -> None:
         self._settings = settings
-        self._template = gguf_template(header, options.template or header.chat_template or "")
+        original = gguf_template(header, options.template or header.chat_template or "")
+        self._template = original.at_fixed_date()
+        self.dated_template = None if self._template is original else self._template.source
+
         if options.chat_template is not None:  # a user who gives a template wants chat prompts
             choice = choose(settings, WITH_TEMPLATE)
         else:
@@ -38,9 +42,13 @@ class GgufPrompts:
             thinking = self._thinks_in_llama_cpp()
         else:
             self.variables = replace(settings, thinking=thinking).template_arguments
-        if not settings.uses_prompt_revision_1:
+        if self.dated_template or not settings.uses_prompt_revision_1:
             self.variables |= self._template.fixed_date
-        self.choice = replace(choice, thinking=thinking)
+
+        date = None
+        if choice.style is PromptStyle.CHAT and prints_date(original.source):
+            date = TODAY if prints_date(self._template.source) else FIXED_DATE.date().isoformat()
+        self.choice = replace(choice, thinking=thinking, date=date)
 
     def _thinks_in_llama_cpp(self) -> bool | None:
         """Whether thinking is on if the request does not say, so that llama.cpp sets ``enable_thinking`` itself."""
