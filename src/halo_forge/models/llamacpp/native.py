@@ -2,7 +2,7 @@
 
 xllamacpp's wheel runs on any CPU, so it leaves out AVX-512, VNNI, AMX and most of Arm's extensions. It exports ggml's
 symbols, so libraries that are loaded globally before it replace its own copies. They are built from the source of the
-same version, and only when the user asks. ``HALO_FORGE_SPEEDUPS=no-native`` ignores them.
+same version, with ``grouped_attention.c``, and only when the user asks. ``HALO_FORGE_SPEEDUPS=no-native`` ignores them.
 
 A build is cached under the wheel's files and the CPU's flags. So a cache that several machines share never gives a
 build to a CPU that lacks one of its instructions.
@@ -49,12 +49,14 @@ _INSTRUCTIONS = {
     "asimddp": "DOTPROD",
     "i8mm": "MATMUL_INT8",
 }
-# The defaults of llama.cpp, which ggml lacks when it is built alone.
-_PROJECT = """\
+_ADDITION = Path(__file__).with_name("grouped_attention.c")
+_PROJECT = f"""\
 cmake_minimum_required(VERSION 3.14)
 project(native C CXX)
-set(GGML_LLAMAFILE ON)
+set(GGML_LLAMAFILE ON)  # llama.cpp's default, which ggml alone lacks
 add_subdirectory(ggml)
+target_sources(ggml-cpu PRIVATE ${{CMAKE_SOURCE_DIR}}/{_ADDITION.name})
+target_link_options(ggml-cpu PRIVATE LINKER:--wrap=ggml_compute_forward_mul_mat_tiled)
 """
 _CHECK = (
     "import ctypes, sys; [ctypes.CDLL(file, ctypes.RTLD_GLOBAL) for file in sys.argv[1:]]; "
@@ -149,6 +151,7 @@ def _require_tools() -> str:
 
 def _compile(cmake: str, work: Path, tick: Callable[[], None]) -> None:
     (work / "CMakeLists.txt").write_text(_PROJECT)
+    shutil.copy(_ADDITION, work)
     settings = {
         "CMAKE_BUILD_TYPE": "Release",
         "BUILD_SHARED_LIBS": "ON",
@@ -199,7 +202,7 @@ def _directory() -> Path:
 def _key() -> object:
     wheel = distribution("xllamacpp")
     binaries = [file.hash.value for file in wheel.files or () if file.suffix == ".so" and file.hash]
-    return wheel.version, binaries, sorted(_cpu_flags())
+    return wheel.version, binaries, _ADDITION.read_bytes(), sorted(_cpu_flags())
 
 
 def _cpu_flags() -> set[str]:
