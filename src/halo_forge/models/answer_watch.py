@@ -12,10 +12,9 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.types import FinishReason, PromptStyle, thinking
+from halo_forge.types import FinishReason, PromptStyle
+from halo_forge.types.thinking import ThinkingWatch
 
-_HEAD_CHARS = 128  # a mark that opens the thinking lies within these first characters
-_LONGEST_MARK = max(len(marks.end) for marks in thinking.MARKS)
 _CHECK_EVERY_CHARS = 64
 _WINDOW_CHARS = 24_000
 _NUMBER = re.compile(r"\d+")
@@ -63,37 +62,18 @@ def _period(text: str, repeats: int, chars: int) -> str:
     return text[-period:] if is_periodic else ""
 
 
-class AnswerWatch:
-    """The state of one answer, which starts with the text `start`.
-
-    Attributes:
-        has_closed_thinking: whether a closing mark has come, even if the chat template wrote the opening one.
-    """
+class AnswerWatch(ThinkingWatch):
+    """The state of one answer, which starts with the text `start`."""
 
     def __init__(self, start: str = "") -> None:
-        self.has_closed_thinking = False
-        self._marks: thinking.Marks | None = None
-        self._head = self._last_chars = self._window = ""
+        super().__init__()
+        self._window = ""
         self._unchecked: list[str] = []
         self._unchecked_chars = 0
         self.add(start)
 
-    @property
-    def thinks(self) -> bool:
-        """Whether the answer starts with thinking, finished or not."""
-        return self._marks is not None
-
-    @property
-    def is_thinking(self) -> bool:
-        return self.thinks and not self.has_closed_thinking
-
     def add(self, piece: str) -> None:
-        if len(self._head) < _HEAD_CHARS:
-            self._head = (self._head + piece).lstrip()
-            self._marks = thinking.marks_of(self._head)
-        if not self.has_closed_thinking:
-            self._last_chars = self._last_chars[-_LONGEST_MARK:] + piece
-            self.has_closed_thinking = (self._marks or thinking.THINK).end in self._last_chars
+        super().add(piece)
         self._unchecked.append(piece)
         self._unchecked_chars += len(piece)
 

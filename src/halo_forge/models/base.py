@@ -22,6 +22,7 @@ from itertools import islice
 from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 
 from halo_forge import _compat
+from halo_forge.answers.opened_thinking import Opening
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.controls import CONTROLS, SamplingControls
@@ -239,6 +240,7 @@ class Capabilities:
         fills_context: whether it is a user's own server, which lets an answer fill exactly the `context`.
         replicas: how many copies of a local model share the `lanes`.
         grows_context: whether the `context` may still grow; see `GrowsContext`.
+        thinking_opened: the start mark that a server's texts lack, because its chat template has written it.
     """
 
     lanes: int = 4
@@ -253,6 +255,7 @@ class Capabilities:
     fills_context: bool = False
     replicas: int = 1
     grows_context: bool = False
+    thinking_opened: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -291,6 +294,14 @@ class ServesWeights(Protocol):
 
     def fingerprint(self) -> JSONObject:
         """Facts that identify the weights; see `halo_forge.models.remote.fingerprint`."""
+
+
+@runtime_checkable
+class MayOpenThinking(Protocol):
+    """An engine whose texts may start inside their thinking, without the mark that opens it."""
+
+    def find_opening(self, prompt: Prompt, may_ask: bool) -> Opening | None:
+        """Whether its answers to prompts like this one do. `may_ask` allows a short question to the model."""
 
 
 @runtime_checkable

@@ -308,7 +308,9 @@ class PromptTokenizer:
         if thinking.thinks(self.whole_text(prompt, answer)):
             # the fewest tokens that contain the closing tag, or all tokens if it is missing
             think_tokens = bisect_left(
-                range(len(answer)), True, key=lambda n: bool(thinking.answer_start(self.whole_text(prompt, answer[:n])))
+                range(len(answer)),
+                True,
+                key=lambda n: bool(thinking.read(self.whole_text(prompt, answer[:n])).answer_start),
             )
         reply = Reply(
             prompt_id=request.prompt.id,

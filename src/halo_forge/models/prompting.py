@@ -131,7 +131,7 @@ def with_full_context(reply: Reply, limit: int) -> Reply:
 
 def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:
     """The text before the first stop sequence in its answer, or ``None`` if there is none. Thinking is never cut."""
-    start = thinking.answer_start(text)
+    start = thinking.read(text).answer_start
     if start is None:
         return None
     positions = [index for stop in stops if (index := text.find(stop, start)) >= 0]
@@ -151,7 +151,7 @@ def think_tokens(pieces: Sequence[str], n_tokens: int) -> int | None:
     The result is ``None`` if the pieces do not correspond to tokens: a character made of several tokens arrives as one
     piece. The token that ends an answer has no piece.
     """
-    thinking_chars = thinking.answer_start("".join(pieces))
+    thinking_chars = thinking.read("".join(pieces)).answer_start
     if thinking_chars is None:  # the thinking never ended
         return n_tokens
     if thinking_chars and len(pieces) not in (n_tokens, n_tokens - 1):

@@ -15,6 +15,7 @@ ENDING_MEANINGS = {
     Ending.STEP_LIMIT.value: "it reached the step limit",
     Ending.CONTEXT_FULL.value: "the conversation filled the context",
     Ending.FORMAT_ERRORS.value: "several replies in a row had no usable call",
+    Ending.TOKEN_LIMIT.value: "the token limit cut its replies before their calls were complete",
     Ending.COST_LIMIT.value: "it reached the cost limit",
     Ending.FILTERED.value: "the server's content filter stopped it",
     Ending.REFUSED.value: "the server kept refusing the conversation",

@@ -168,7 +168,8 @@ class ProblemView:
         if (why := missing_reply(step)) is not None:
             yield _indented(f"({why})", "dim")
         if step.format_error is not None:
-            yield _indented(f"format error: {self._shortened(step.format_error)}", "yellow")
+            label = "cut reply" if step.is_cut else "format error"
+            yield _indented(f"{label}: {self._shortened(step.format_error)}", "yellow")
         for call in step.calls:
             yield from self._call(call, no_output_text)
 

@@ -393,7 +393,8 @@ def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
         others = pluralise(run.symptoms.thinking_opened.samples, "sample has", "samples have")
         what = f"{run.share(drafts)} passed without a </think>, while {others} one and no <think>; "
         what += "if they were cut off while thinking, a draft passed"
-        yield _on_samples("perhaps_drafts", drafts, what, "put the <think> of the chat template before every text")
+        option = "add --thinking-opened" if run.record.samples_file else "add --rejudge"
+        yield _on_samples("perhaps_drafts", drafts, what, f"if the chat template writes the <think>, {option}")
 
 
 def _high_temperature(run: _JudgedRun) -> Iterator[Caveat]:
@@ -441,9 +442,10 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
         return
     has_text_format = run.record.agent.format == AgentFormat.TEXT
     other_format = "tools if the engine has tool calls" if has_text_format else "text"
-    if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
-        replies = pluralise(agent.cut_replies, "reply", "replies")
-        fix_format = f"{replies} reached the token limit, so {_more_tokens_advice(run, run.result.problems or ())}"
+    replies = pluralise(agent.cut_replies, "reply", "replies")
+    fix_limit = f"{replies} reached the token limit, so {_more_tokens_advice(run, run.result.problems or ())}"
+    if agent.cut_replies > agent.format_errors and Ending.TOKEN_LIMIT not in agent.endings:
+        fix_format = fix_limit  # earlier releases ended such episodes as format errors
     elif run.record.agent.program is not None:
         fix_format = "check the chat template, or the server's parser of tool calls"
     elif run.record.has_sampling_options:
@@ -454,6 +456,7 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
         (Ending.STEP_LIMIT, "at the step limit", step_limit_advice(run.result)),
         (Ending.CONTEXT_FULL, "with a full context", _context_advice(run)),
         (Ending.FORMAT_ERRORS, "after repeated format errors", fix_format),
+        (Ending.TOKEN_LIMIT, "after cut replies", fix_limit),
         (Ending.COST_LIMIT, "at the cost limit", _cost_advice(run)),
         (Ending.CRASHED, "with a crash of the agent program", "its last words are in the report"),
         (Ending.HUNG, "with a hung agent program", "a command of the model may never have ended"),

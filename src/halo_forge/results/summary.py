@@ -186,7 +186,7 @@ class _EpisodeTally:
             self._with_removed_files = (self._with_removed_files or 0) + (episode.removed_files > 0)
         for step in episode.steps:
             self._commands += len(step.calls)
-            self._format_errors += step.format_error is not None
+            self._format_errors += step.format_error is not None and not step.is_cut
             ended_in_full_context = step is episode.steps[-1] and episode.ending is Ending.CONTEXT_FULL
             self._cut_replies += step.is_cut and not (ended_in_full_context or Anomaly.CONTEXT_FULL in step.anomalies)
             self._withheld_replies += step.is_withheld

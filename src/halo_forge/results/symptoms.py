@@ -19,12 +19,23 @@ from halo_forge.answers.extract import (
     with_answer_language,
 )
 from halo_forge.answers.extract.blocks import parse_blocks
+from halo_forge.answers.opened_thinking import opened_marks
 from halo_forge.results.answer_faults import WHOLE_PROGRAM_STYLES, AnswerFault, fault_of, is_code_cut
 from halo_forge.results.missing_libraries import missing_library
-from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict
+from halo_forge.types import (
+    Anomaly,
+    FinishReason,
+    Language,
+    Outcome,
+    Problem,
+    Sample,
+    SampleForm,
+    TestStyle,
+    Verdict,
+    thinking,
+)
 from halo_forge.types.episode import Ending, Episode
 from halo_forge.types.languages import other_name_pattern
-from halo_forge.types.thinking import THINK
 from halo_forge.types.verdict import ErrorCause
 
 _Key = TypeVar("_Key")
@@ -165,10 +176,11 @@ class Symptoms:
             self.refused[sample.problem_id, verdict.passed] += 1
             if message in self.refusals or len(self.refusals) < _MAX_REFUSALS:
                 self.refusals[message] += 1
-        if sample.episode is None and THINK.start not in sample.text:  # no <think>; see `caveats._perhaps_drafts`
-            if THINK.end in sample.text and strip_reasoning(sample.text) != sample.text:  # a program may quote it
+        if sample.episode is None and not sample.reasoning:  # see `caveats._perhaps_drafts`
+            reading = thinking.read(sample.text)
+            if opened_marks(reading) is not None:
                 self.thinking_opened.add(sample)
-            elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
+            elif reading.marks is None and verdict.passed and not sample.finish_reason.is_complete:
                 self.passed_without_thinking.add(sample)
 
     def _add_only_reasoning(self, sample: Sample) -> None:

@@ -31,7 +31,7 @@ from halo_forge.judge.client import default_workers
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, reference_of, row_of
 from halo_forge.rewards.episodes import Text, answer_and_problem
-from halo_forge.rewards.opened_thinking import add_opening_thinking_tag
+from halo_forge.rewards.opened_thinking import with_opened_thinking
 from halo_forge.rewards.queries import answer_of
 from halo_forge.rewards.row_warnings import RowWarnings
 from halo_forge.rewards.settings import RewardSettings
@@ -164,13 +164,14 @@ class _Batch:
         settings: RewardSettings,
         prompts: Sequence[Text | None],
         references: Sequence[object],
+        token_ids: Sequence[Sequence[int]] | None = None,
     ) -> _Batch:
         batch = cls(rows, settings)
-        for position, (episode, row, prompt) in enumerate(zip(episodes, rows, prompts, strict=True)):
+        tagged = with_opened_thinking(episodes, prompts, settings.thinking_opened, token_ids)
+        for position, (episode, row, prompt) in enumerate(zip(tagged, rows, prompts, strict=True)):
             if has_tests(row):
-                tagged_episode = add_opening_thinking_tag(episode, prompt, settings.thinking_opened)
                 problem = settings.problem(row, references[position])
-                batch.answers[position], batch.problems[position] = answer_and_problem(tagged_episode, problem, prompt)
+                batch.answers[position], batch.problems[position] = answer_and_problem(episode, problem, prompt)
         return batch
 
     @classmethod
@@ -192,7 +193,8 @@ class _Batch:
         settings = RewardSettings.of({name: keywords[name] for name in keywords.keys() - columns.keys()})
         used_columns = {name: columns[name] for name in columns.keys() - _IGNORED_COLUMNS} | {"prompt": prompts}
         rows = [_row_at(used_columns, position) for position in range(len(completions))]
-        batch = cls.of(completions, rows, settings, prompts, columns.get("solution", [None] * len(rows)))
+        references = columns.get("solution", [None] * len(rows))
+        batch = cls.of(completions, rows, settings, prompts, references, columns.get("completion_ids"))
         if not batch.problems and not columns.keys() & TEST_COLUMNS:
             # Probably a misspelt column name, which would silently leave every row without a reward.
             names = ", ".join(map(quote, sorted(columns))) or "none"

@@ -1,7 +1,8 @@
 """Finds the answer in what a trainer sends: the last code that the assistant wrote.
 
 An episode is a list of chat messages, or their decoded tokens, with or without the special ones. What the user or a
-tool wrote is never the answer. Code in the arguments of a tool call is the assistant's.
+tool wrote is never the answer. Code in the arguments of a tool call is the assistant's, unless the call is a part of
+its thinking.
 
 Limits: in decoded text, turns are recognised by the role markers of common chat templates. A model can write such
 markers itself, but that only changes which of its own texts is judged.
@@ -18,9 +19,9 @@ from typing import Any
 
 from halo_forge.answers.extract import extract_code, extract_program
 from halo_forge.answers.extract.completions import is_chat_answer
+from halo_forge.answers.opened_thinking import repeats_thinking
 from halo_forge.problems.code_prompts import code_at_end
-from halo_forge.types import Language, Problem, Sample, SampleForm, Turn
-from halo_forge.types.thinking import answer_start
+from halo_forge.types import Language, Problem, Sample, SampleForm, Turn, thinking
 
 Text = str | Sequence[Mapping[str, Any]]
 """A prompt or a completion: plain text, or the messages of a chat."""
@@ -50,6 +51,7 @@ _FENCE = re.compile(r"^[ \t]*+`{3,}", re.MULTILINE)
 # A code block, <<<<<<< SEARCH, a hunk of a diff, or *** Begin Patch.
 _EDITS = re.compile(r"^[ \t]*+(?:`{3}|[<-]{5,9} ?SEARCH|@@ |\*{3} Begin Patch)", re.MULTILINE)
 
+_PARSED_THINKING = ("reasoning_content", "reasoning", "thinking")  # set if the thinking was split from the content
 _CODE_ARGUMENTS = ("code", "source", "source_code", "program", "solution", "script", "file_text", "content")
 _NAME = f"(?:{'|'.join(_CODE_ARGUMENTS)})"  # matches the name of a tool argument that holds code
 # <tool_call>, [TOOL_CALLS], <function=run>, or a line that starts with {"name":
@@ -126,11 +128,19 @@ def text_of(message: Mapping[str, Any]) -> str:
     return content if isinstance(content, str) else "".join(part.get("text") or "" for part in content or ())
 
 
+def thinking_of(message: Mapping[str, Any]) -> str | None:
+    """The thinking that a parser has split from a message's content; ``None`` if none has."""
+    return next((str(message[key]) for key in _PARSED_THINKING if message.get(key) is not None), None)
+
+
 def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     for message in messages:
         if message.get("role", "assistant") != "assistant":
             continue
-        yield text_of(message)
+        text = text_of(message)
+        yield "" if repeats_thinking(text, thinking_of(message)) else text
+        if thinking.read(text).answer is None:  # a parser has found these calls in the thinking
+            continue
         for call in message.get("tool_calls") or ():
             arguments = call.get("function", call).get("arguments")
             yield from _code_arguments(arguments if isinstance(arguments, str) else json.dumps(arguments, default=str))
@@ -139,12 +149,13 @@ def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 def _parts_of_text(text: str) -> Iterator[str]:
     """Yield the text of each assistant turn, and then the code in its tool calls."""
     for turn in _assistant_turns(text):
-        call = _TOOL_CALL.search(turn, answer_start(turn) or 0)  # skip the thinking, if it has ended
-        if call is None or _is_in_fence(turn, call.start()):
+        answer = thinking.read(turn).answer or ""
+        call = _TOOL_CALL.search(answer)
+        if call is None or _is_in_fence(answer, call.start()):
             yield _RECIPIENT_HEADER.sub("", turn)
         else:
-            yield turn[: call.start()]
-            yield from _code_arguments(turn[call.start() :])
+            yield answer[: call.start()]
+            yield from _code_arguments(answer[call.start() :])
 
 
 def _assistant_turns(text: str) -> Iterator[str]:

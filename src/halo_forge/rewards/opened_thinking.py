@@ -1,41 +1,85 @@
-"""Adds the opening thinking tag, such as ``<think>``, to a completion if that tag was at the end of the prompt.
+"""Adds the opening thinking tag, such as ``<think>``, to the completions of a batch whose prompts ended with it.
 
 Without it, a completion that is cut off while thinking looks like an answer, and a draft in it would be rewarded.
+The setting ``thinking_opened`` says whether they did, or else each prompt, or else the other completions.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-from halo_forge.rewards.episodes import Text, text_of
-from halo_forge.types import thinking
+from halo_forge.answers.opened_thinking import Opening, OpeningEvidence, breaks_off
+from halo_forge.rewards.episodes import Text, text_of, thinking_of
+from halo_forge.types import FinishReason, thinking
 
-_PARSED_THINKING = ("reasoning_content", "reasoning", "thinking")  # set if the thinking was split from the content
 # <|im_start|>assistant\n, <|assistant|>, Assistant: or [/INST]
 _ASSISTANT_HEADER = re.compile(
     r"(?i)(?:^|[>|｜])(?:assistant|model)(?:<\|end_header_id\|>|\|>|｜>|:|\n)|\[/INST\]", re.M
 )
 
 
-def add_opening_thinking_tag(episode: Text, prompt: Text | None, is_opened: bool | None) -> Text:
-    """The episode with an opening thinking tag prepended, if the prompt opened the thinking.
+def with_opened_thinking(
+    episodes: Sequence[Text],
+    prompts: Sequence[Text | None],
+    is_opened: bool | None,
+    token_ids: Sequence[Sequence[int]] | None = None,
+) -> list[Text]:
+    """The episodes of a batch, each with an opening tag if it starts inside its thinking.
 
     Args:
-        prompt: ``None`` if the trainer does not pass it.
-        is_opened: the setting ``thinking_opened``, which overrides what the prompt suggests.
+        prompts: ``None`` if the trainer does not pass them.
+        is_opened: the setting ``thinking_opened``, which overrides what the batch suggests.
+        token_ids: those of each episode, if the trainer passes them.
     """
-    if is_opened is None:
-        is_opened = _opens_thinking(prompt)
-    if not is_opened:
-        return episode
+    if is_opened is False:
+        return list(episodes)
+
+    stated = [is_opened or _opens_thinking(prompt) for prompt in prompts]
+    finishes = _finish_reasons(token_ids) if token_ids is not None else [FinishReason.UNKNOWN] * len(episodes)
+    batch, unstated = OpeningEvidence(), OpeningEvidence()
+    for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
+        message = _last_reply(episode)
+        for evidence in (batch,) if is_stated else (batch, unstated):
+            evidence.add(text_of(message), finish, thought_apart=thinking_of(message) is not None)
+
+    tagged = []
+    for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
+        opening = Opening(is_stated=True) if is_stated else unstated.opening
+        if opening is None or _has_lost_empty_thinking(episode, finish, batch):
+            tagged.append(episode)
+        elif isinstance(episode, str):
+            tagged.append(_with_opening_tag(episode, opening, finish))
+        else:
+            tagged.append(_with_opening_tags(episode, opening, finish))
+    return tagged
+
+
+def _finish_reasons(token_ids: Sequence[Sequence[int]]) -> list[FinishReason]:
+    """Only the longest completions can be at the token limit. The others show which tokens end an answer."""
+    longest = max(map(len, token_ids), default=0)
+    end_tokens = {int(ids[-1]) for ids in token_ids if 0 < len(ids) < longest}
+    has_ended = (len(ids) > 0 and int(ids[-1]) in end_tokens for ids in token_ids)
+    return [FinishReason.STOP if ended else FinishReason.LENGTH for ended in has_ended]
+
+
+def _has_lost_empty_thinking(episode: Text, finish: FinishReason, batch: OpeningEvidence) -> bool:
+    """Whether a message is an answer, from which the trainer's parser has removed empty thinking without a trace.
+
+    Some of TRL's parsers also leave cut thinking in the content, so only the message's end tells the two apart.
+    """
+    if isinstance(episode, str) or batch.opened:
+        return False
+    if finish is FinishReason.UNKNOWN:
+        return batch.has_parser and not breaks_off(text_of(_last_reply(episode)))
+    return finish.is_complete
+
+
+def _last_reply(episode: Text) -> Mapping[str, Any]:
     if isinstance(episode, str):
-        return _with_opening_tag(episode)
-    return [
-        {**message, "content": _with_opening_tag(text_of(message))} if _has_unparsed_thinking(message) else message
-        for message in episode
-    ]
+        return {"content": episode}
+    return next((message for message in reversed(episode) if _is_reply(message)), {})
 
 
 def _opens_thinking(prompt: Text | None) -> bool:
@@ -55,14 +99,23 @@ def _has_prefilled_thinking(prompt: str) -> bool:
     return len(turns) > 1 and thinking.has_unfinished_thinking(turns[-1])
 
 
-def _has_unparsed_thinking(message: Mapping[str, Any]) -> bool:
-    """Whether this is an assistant's message whose thinking has not been split off from its content."""
-    return message.get("role", "assistant") == "assistant" and all(message.get(key) is None for key in _PARSED_THINKING)
+def _is_reply(message: Mapping[str, Any]) -> bool:
+    return bool(message.get("role", "assistant") == "assistant")
 
 
-def _with_opening_tag(text: str) -> str:
-    """The text with an opening thinking tag prepended if it needs one. Its closing tag decides which tag that is."""
-    if thinking.thinks(text) or any(marks.end in text for marks in thinking.STRIPPED_MARKS):
-        return text  # it has an opening tag, or was decoded without special tokens, as in "…assistantfinal"
-    marks = next((marks for marks in thinking.MARKS if marks.end in text), thinking.THINK)
-    return marks.start + text
+def _with_opening_tags(messages: Sequence[Mapping[str, Any]], opening: Opening, finish: FinishReason) -> Text:
+    """The messages, with a tag in each reply whose thinking was not split off. A call that was run is no draft."""
+    tagged = []
+    for position, message in enumerate(messages, 1):
+        was_run = position < len(messages) and message.get("tool_calls")
+        if _is_reply(message) and thinking_of(message) is None and not was_run:
+            tagged.append({**message, "content": _with_opening_tag(text_of(message), opening, finish)})
+        else:
+            tagged.append(message)
+    return tagged
+
+
+def _with_opening_tag(text: str, opening: Opening, finish: FinishReason) -> str:
+    """The text with an opening tag if it needs one. A closing tag that it has decides which tag that is."""
+    marks = next((marks for marks in thinking.MARKS if marks.end in text), opening.marks)
+    return Opening(marks, opening.is_stated).restored(text, finish)

@@ -13,6 +13,7 @@ from itertools import islice
 from pathlib import Path
 
 from halo_forge._util.files import stem
+from halo_forge.answers.opened_thinking import Opening, with_marked_thinking
 from halo_forge.errors import SampleFileError, StoreError, first_few, pluralise, quote
 from halo_forge.problems.base import ProblemSet, inferred_languages
 from halo_forge.problems.keys import Keys
@@ -35,7 +36,7 @@ from halo_forge.store.files import store_errors
 from halo_forge.store.identity import started_run
 from halo_forge.store.record import ModelRecord, RunRecord, SamplesFileRecord
 from halo_forge.store.resume import peek
-from halo_forge.types import Caveat, JSONObject
+from halo_forge.types import Caveat, JSONObject, thinking
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.plan import EnginePlan, RunPlan
 
@@ -75,15 +76,29 @@ class FromFile:
         self._counted_samples = self._stored_count or CountedSamples.count(
             self._path, self._problems, chosen.selection, self._options
         )
+        self._opening = self._find_opening()
         self.caveats = (*self.origin.caveats, *_skipped_caveats(self._options.skipped))
         self.scope = Scope({problem.id for problem in self._problems.problems})
         self.total = self._counted_samples.total
+
+    @property
+    def _is_read_plainly(self) -> bool:
+        return self._options == SampleOptions() and self._spec.thinking_opened is None
+
+    def _find_opening(self) -> Opening | None:
+        """Whether the texts start inside their thinking, as the user says, or else as the samples show."""
+        shown = self._counted_samples.opening
+        if self._stored_count is not None and (marks := thinking.marks_of(self._stored_file.thinking_opened or "")):
+            shown = Opening(marks)
+        if self._spec.thinking_opened is None:
+            return shown
+        return replace(shown or Opening(), is_stated=True) if self._spec.thinking_opened else None
 
     def _count_of_last_session(self) -> CountedSamples | None:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
         if self._has_old_format or ".json" in Path(self._name.lower()).suffixes:  # a list may depend on the set's order
             return None
-        if self._options != SampleOptions():
+        if not self._is_read_plainly:
             return None
         match self._stored_file:
             case SamplesFileRecord(sha256=str(sha256), samples=int(total), problems=self._problems.hash):
@@ -100,12 +115,18 @@ class FromFile:
         return count_samples(self._path, self._selection, self._options)
 
     def record(self) -> SamplesFileRecord:
-        return SamplesFileRecord(name=self._name, sha256=self._counted_samples.sha256, samples=self.total)
+        return SamplesFileRecord(
+            name=self._name,
+            sha256=self._counted_samples.sha256,
+            samples=self.total,
+            thinking_opened=None if self._opening is None else self._opening.marks.start,
+            thinking_given=self._spec.thinking_opened,
+        )
 
     def resumption(self, settings: RunRecord, problems: ProblemSet) -> Resumption:
         """The request to start or resume the run. Samples may have been added to the file since, but not changed."""
         # The count of samples is only valid for these problems and without options, so their hash is stored with it.
-        counted_for = self._problems.hash if self._options == SampleOptions() else None
+        counted_for = self._problems.hash if self._is_read_plainly else None
         counted = replace(settings.samples_file, problems=counted_for)
         identity = stored_settings(replace(settings, samples_file=counted), problems)
 
@@ -114,13 +135,20 @@ class FromFile:
         changed = (
             changed_sample(self._path, self._selection, self._files.samples, self._options) if may_differ else None
         )
+        anew = self._spec.model_copy(update={"fresh": True})
         if changed is None:
-            return Resumption(self.output, identity, self._spec, problems)
+            return Resumption(self.output, identity, anew if self._reads_thinking_anew() else self._spec, problems)
         if self._has_old_format and self._stored_file.sha256 == self._counted_samples.sha256:  # it was misread
-            return Resumption(self.output, identity, self._spec.model_copy(update={"fresh": True}), problems)
+            return Resumption(self.output, identity, anew, problems)
         problem_id, index = changed
         change = f"samples_file: sample {index} of '{problem_id}' has changed"
         return Resumption(self.output, identity, self._spec, problems, (change,))
+
+    def _reads_thinking_anew(self) -> bool:
+        """Whether the stored verdicts rest on another answer to whether the texts start inside their thinking."""
+        before, now = self._stored_file, self.record()
+        is_same = (before.thinking_opened, before.thinking_given) == (now.thinking_opened, now.thinking_given)
+        return bool(before) and not is_same
 
     def plan(self, counts: Mapping[str, int], *, starts_over: bool) -> RunPlan:
         """The plan for judging the samples. `counts` has their number for each problem that can be judged."""
@@ -148,7 +176,8 @@ class FromFile:
         """Yield the samples that have no verdict yet, and check afterwards that the file is still the same."""
         store.ensure_writable()
         samples = read_samples(self._path, self._selection, store.judged_keys, self._options)
-        backlog = (GeneratedSample(sample, Times()) for sample in samples if self.scope.has(sample.key))
+        marked = (with_marked_thinking(sample, self._opening) for sample in samples if self.scope.has(sample.key))
+        backlog = (GeneratedSample(sample, Times()) for sample in marked)
         try:
             yield RemainingWork(islice(backlog, counts.total - counts.already_judged), generate=None)
         finally:  # a change of the file may also be the cause of an error
@@ -173,6 +202,13 @@ class FromFile:
         if predicted_by := next(iter(self.model_names.values()), None):
             return replace(described, model_name_or_path=predicted_by)
         return described
+
+    def notes_on_thinking(self) -> tuple[Note, ...]:
+        if self._opening is None or self._opening.is_stated:
+            return ()
+        marks = self._opening.marks
+        what = f"the samples show that the chat template wrote {marks.start}, so a text without {marks.end} is thinking"
+        return (Note(f"note: {what}; --no-thinking-opened judges it as an answer"),)
 
     def notes_on_prompts(self) -> tuple[Note, ...]:
         """Say if the samples are those of a run that had other prompts."""
@@ -233,7 +269,7 @@ class FileWork(RunWork):
         store, counts = session.store, session.counts
         with session.noting_kept_work(), self.file.unjudged(store, counts) as work, session.monitor:
             failure = judge_all(self.judging, store, counts, work, session.listener, session.cancel)
-        notes = (*self.file.notes_on_prompts(), *self._notes_on_instances())
+        notes = (*self.file.notes_on_thinking(), *self.file.notes_on_prompts(), *self._notes_on_instances())
         return WorkDone(self.file.description(), failure, self.file.caveats, self.file.model_names, notes)
 
     def _notes_on_instances(self) -> tuple[Note, ...]:

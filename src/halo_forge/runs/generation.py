@@ -18,6 +18,7 @@ from halo_forge.models.base import (
     Placement,
     Sampler,
     ServesWeights,
+    capabilities,
     omitted_settings,
     outage_s,
     runs_on_this_cpu,
@@ -206,7 +207,7 @@ class Generation:
 
     @contextlib.contextmanager
     def _open_solver(self, counts: Counts, shown: EpisodePlan | None = None) -> Iterator[Sampler]:
-        """Yield the source of samples. What a server refuses meanwhile is recorded, even if the run ends early."""
+        """Yield the source of samples. What a server shows meanwhile is recorded, even if the run ends early."""
         engine, cancel = self.model.engine, self._session.cancel
         episodes = Planner(self._request, engine).episodes(counts.to_generate)
         at_once = 1 if episodes is None else episodes.at_once
@@ -228,7 +229,9 @@ class Generation:
             with self._request.solver.open(engine, session) as sampler:
                 yield sampler
         finally:
-            identity.add_to_model(self._store, ModelRecord(omitted_settings=tuple(omitted_settings(engine))))
+            opened = capabilities(engine).thinking_opened
+            findings = ModelRecord(omitted_settings=tuple(omitted_settings(engine)), thinking_opened=opened)
+            identity.add_to_model(self._store, findings)
 
     def _watched(self, sampler: Sampler, scope: Scope, counts: Counts) -> Callable[[], Iterator[Sample]]:
         """A function that generates the missing samples, and tells the user what the first ones show."""

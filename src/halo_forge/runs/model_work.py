@@ -11,9 +11,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from halo_forge._util.privacy import without_home
+from halo_forge.answers.opened_thinking import Opening
 from halo_forge.errors import EngineError, StoreError
 from halo_forge.models.adapter_caveats import adapter_caveats
-from halo_forge.models.base import GrowsContext, Sampler, ServesWeights, capabilities
+from halo_forge.models.base import GrowsContext, MayOpenThinking, Sampler, ServesWeights, capabilities
 from halo_forge.models.spending import spending_of
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import costs, identity, reuse
@@ -31,6 +32,7 @@ from halo_forge.runs.reuse import ModelChanges
 from halo_forge.runs.token_limit import LongerContext, cannot_finish
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.solvers.episodes import probe
+from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import JudgedSample, RunStore, Scope
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.reopening import stored_samples
@@ -231,6 +233,13 @@ def _binding(changes: ModelChanges, model: OpenedModel, problems: ProblemSet) ->
     return changes.differences
 
 
+def _find_opening(model: OpenedModel, problems: ProblemSet, may_ask: bool) -> Opening | None:
+    if not isinstance(model.engine, MayOpenThinking) or not problems.problems:
+        return None
+    prompt = prompt_for(problems.problems[0], model.request.sampling)
+    return None if prompt.answer_start else model.engine.find_opening(prompt, may_ask)
+
+
 def _resumption(model: OpenedModel, requested: RunRecord, problems: ProblemSet, changes: tuple[str, ...]) -> Resumption:
     request, closes_thinking = model.request, capabilities(model.engine).closes_thinking
     raised = request.raised_limits(capabilities(model.engine).context)
@@ -244,6 +253,7 @@ def _resumption(model: OpenedModel, requested: RunRecord, problems: ProblemSet, 
         raised=raised,
         context=LongerContext.of(model.engine, request.spec, problems.problems),
         gguf_file=model.gguf_file,
+        ask_server=partial(_find_opening, model, problems),
     )
     if resumption.higher_limit is not None:
         resumption.check()  # first, because a server is tested with tokens that may cost money

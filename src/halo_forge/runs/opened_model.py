@@ -93,6 +93,7 @@ class OpenedModel:
             devices=stored.devices,
             mixed_prompts=stored.mixed_prompts,
             remote=stored.remote,
+            thinking_opened=stored.thinking_opened,
             fingerprint=(stored.fingerprint or None) if store.record.agent else None,  # for `is_same_agent`
         )
 

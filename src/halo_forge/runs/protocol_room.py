@@ -79,7 +79,7 @@ def _answers_with_thinking(engine: Engine, first: Prompt, cancel: threading.Even
                 raise
             continue  # the server may refuse only this problem
         for reply in replies:
-            if reply.reasoning or reply.think_tokens or thinking.thinks(reply.text) or thinking.THINK.end in reply.text:
+            if reply.reasoning or reply.think_tokens or thinking.read(reply.text).marks is not None:
                 return True
             if reply.finish_reason is FinishReason.STOP:
                 return False

@@ -15,8 +15,10 @@ import json
 from collections.abc import Container, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
+from halo_forge.answers.opened_thinking import with_marked_thinking
 from halo_forge.errors import JudgedDifferently, StoreError
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import reuse
@@ -24,6 +26,7 @@ from halo_forge.runs.episode_limits import RaisedLimits
 from halo_forge.runs.judging import with_cluster_of_result
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.runs.stored_run import StoredRun
+from halo_forge.runs.stored_thinking import AskServer, stored_opening
 from halo_forge.runs.token_limit import HigherLimit, LongerContext, with_limits_of
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
@@ -119,7 +122,9 @@ class Resumption:
         raised: RaisedLimits | None = None,
         context: LongerContext | None = None,
         gguf_file: Path | None = None,
+        ask_server: AskServer | None = None,
     ) -> None:
+        self._ask_server = ask_server
         self.output, self.spec = output, spec
         self.other_differences = changes
         files = RunFiles.of(output)
@@ -151,12 +156,17 @@ class Resumption:
             notes = list(self.raised.notes(RunFiles.of(self.output)))
         requested = Scope(self.identity.problems.hashes, self.spec.samples_each)
         finishes_answers = self.higher_limit is not None or self.longer_context is not None
+        opening = None
+        if self.rejudges and self.stored and not self.starts_over:
+            opening = stored_opening(RunFiles.of(self.output), self.stored, self._ask_server)
+
         store = RunStore.open(
             self.output,
             self.identity.to_json(),
             fresh=self.starts_over,
             rejudge=self.rejudges,
             renamed=self.renamed,
+            updated=partial(with_marked_thinking, opening=opening),
             retry_refused=self.spec.retry_refused,
             scope=None if self.spec.policy.retries_unrequested else requested,
             continues=self._continues if self.raised.may_continue or finishes_answers else None,

@@ -18,11 +18,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from halo_forge.answers.opened_thinking import Opening, OpeningEvidence, with_marked_thinking
 from halo_forge.errors import SampleFileError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples import SampleOptions, count_samples, fingerprint, read_samples
 from halo_forge.store.lines import decode_judged, intact_lines
-from halo_forge.types import Sample, SampleForm, SampleKey
+from halo_forge.types import Sample, SampleForm, SampleKey, thinking
 
 _READ_BLOCK_BYTES = 1 << 20
 
@@ -42,12 +43,14 @@ class CountedSamples:
         total: the number of samples.
         sha256: the hash of the bytes that the file had then, or the fingerprint of a folder.
         state: changes when the samples are written to. For a folder, it is a string: the fingerprint.
+        opening: whether the samples show that they start inside their thinking.
     """
 
     path: str
     total: int
     sha256: str
     state: _FileStat | str
+    opening: Opening | None = None
 
     @classmethod
     def count(
@@ -57,11 +60,12 @@ class CountedSamples:
         state = _state(path)
         if state is None and os.path.exists(path):
             raise SampleFileError(f"{path} is not a regular file, and it has to be read twice; copy it to one")
-        counts = count_samples(path, selection or problems, options)  # raises the error for a missing file
+        evidence = OpeningEvidence()
+        counts = count_samples(path, selection or problems, options, evidence)  # raises the error for a missing file
         total = sum(counts[problem.id] for problem in problems.problems)
         if state is None or _state(path) != state:
             raise SampleFileError(f"{path} is being written to; score it when it is complete, or score a copy")
-        return cls(path, total, state if isinstance(state, str) else _hash(path, state.size), state)
+        return cls(path, total, state if isinstance(state, str) else _hash(path, state.size), state, evidence.opening)
 
     @classmethod
     def counted_before(cls, path: str, sha256: str, total: int) -> CountedSamples | None:
@@ -107,9 +111,12 @@ def changed_sample(
 
 def _content_hash(sample: Sample) -> int:
     """Covers what a verdict or a number of the result depends on."""
+    sample = with_marked_thinking(sample, None)
+    marks = thinking.marks_of(sample.text)  # a stored sample may have got its start mark from us
+    text = sample.text if marks is None else sample.text.removeprefix(marks.opening)
     tokens = sample.n_tokens, sample.prompt_tokens, sample.think_tokens
     form = SampleForm.SOLUTION if sample.form is SampleForm.PROGRAM else sample.form  # as earlier versions read it
-    return hash((form, sample.text, sample.finish_reason, tokens))
+    return hash((form, text, sample.finish_reason, tokens))
 
 
 def _state(path: str) -> _FileStat | str | None:

@@ -365,6 +365,7 @@ class SampleFileSettings(ScoreSettings, frozen=True):
     """The keywords of `halo_forge.score`."""
 
     skip_unknown: bool = False
+    thinking_opened: bool | None = None
 
 
 class RunSpec(RunSettings, frozen=True):
@@ -374,6 +375,7 @@ class RunSpec(RunSettings, frozen=True):
     model: PathName | ModelFunction | None = None
     samples_file: PathName | None = None
     skip_unknown: bool = False
+    thinking_opened: bool | None = None
 
     @model_validator(mode="after")
     def _check_sample_source(self) -> Self:

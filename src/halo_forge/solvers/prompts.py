@@ -178,8 +178,7 @@ def _task(problem: Problem, settings: SamplingSettings) -> str:
 
 def _without_thinking(text: str) -> str:
     """An earlier answer without its thinking, as models see it in training. Never empty: servers reject that."""
-    start = thinking.answer_start(text)
-    answer = "" if start is None else text[start:].rpartition(thinking.THINK.end)[2]  # the opening tag may be missing
+    answer = thinking.read(text).answer or ""
     return answer.strip("\n") if answer.strip() else "(no answer)"
 
 

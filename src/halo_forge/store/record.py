@@ -51,6 +51,7 @@ class ModelRecord(Section):
     mixed_prompts: tuple[int, ...] = ()  # their revisions, if merged shards differed in them
     lacks_template: bool | None = None  # whether a server refused chat prompts, and got completion prompts instead
     cannot_continue: bool | None = None  # whether a server is unable to finish the cut answers
+    thinking_opened: str | None = None  # the start mark that a server's texts lack, as its chat template writes it
     remote: bool = False
 
     @property
@@ -84,6 +85,7 @@ class ModelRecord(Section):
             mixed_prompts=other.mixed_prompts or self.mixed_prompts,
             deterministic=False if other.deterministic is False else self.deterministic,
             lacks_template=other.lacks_template or self.lacks_template,
+            thinking_opened=other.thinking_opened or self.thinking_opened,
             remote=other.remote or self.remote,
         )
 
@@ -173,6 +175,8 @@ class SamplesFileRecord(Section):
     sha256: str | None = None
     samples: int | None = None
     problems: str | None = None  # the hash of the set for which `samples` was counted
+    thinking_opened: str | None = None  # the start mark that the texts lack, as the chat template has written it
+    thinking_given: bool | None = None  # ``--thinking-opened``
 
 
 @dataclass(frozen=True, kw_only=True)

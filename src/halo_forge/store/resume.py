@@ -30,7 +30,7 @@ from halo_forge.store.lines import (
     encode_generated,
     intact_lines,
 )
-from halo_forge.types import Anomaly, Outcome, SampleKey, SampleKeys
+from halo_forge.types import Anomaly, Outcome, Sample, SampleKey, SampleKeys
 from halo_forge.types.episode import Ending, Episode
 from halo_forge.version import JUDGE_REVISION
 
@@ -158,15 +158,16 @@ def requeue_judged(files: RunFiles, *, keeps_backup: bool = True) -> None:
         disk.remove(files.samples)
 
 
-def rename_waiting(files: RunFiles, renamed: Mapping[str, str]) -> None:
-    """Update the problem ids of the texts that wait for a verdict, using `renamed`. The run has to be locked."""
+def update_waiting(files: RunFiles, renamed: Mapping[str, str], updated: Callable[[Sample], Sample]) -> None:
+    """Update the texts that wait for a verdict, and their problem ids. The run has to be locked."""
 
     def lines() -> Iterator[bytes]:
         for line in intact_lines(files.generated, decode_generated):
             name = line.sample.problem_id
-            yield encode_generated(replace(line, sample=replace(line.sample, problem_id=renamed.get(name, name))))
+            sample = replace(updated(line.sample), problem_id=renamed.get(name, name))
+            yield encode_generated(replace(line, sample=sample))
 
-    if renamed and files.generated.exists():
+    if files.generated.exists():
         disk.atomic_write(files.generated, lines())
 
 

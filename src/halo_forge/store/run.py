@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -49,7 +49,7 @@ from halo_forge.store.reopening import (
     stored_samples,
     write_cut,
 )
-from halo_forge.store.resume import OnVerdict, Scope, StoredProgress, rename_waiting, requeue_judged, resume
+from halo_forge.store.resume import OnVerdict, Scope, StoredProgress, requeue_judged, resume, update_waiting
 from halo_forge.store.shelf import follow_edits
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
@@ -118,6 +118,7 @@ class RunStore(Closeable):
         reconcile: Reconcile = require_equal,
         rejudge: bool = False,
         renamed: Mapping[str, str] | None = None,
+        updated: Callable[[Sample], Sample] = lambda sample: sample,
         retry_refused: bool = False,
         scope: Scope | None = None,
         continues: SampleFilter | None = None,
@@ -134,6 +135,7 @@ class RunStore(Closeable):
             reconcile: decides whether the stored run matches `identity`, and returns the run's new identity.
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
             renamed: for `rejudge`, the new id of each problem whose id has changed.
+            updated: for `rejudge`, a stored sample as this version would have stored it.
             retry_refused: generate the samples again that a server refused. The time that they took is not kept.
             scope: limits `retry_refused` to these samples.
             continues: selects the samples to continue under the new identity (a higher limit). The old result and
@@ -172,7 +174,7 @@ class RunStore(Closeable):
             if resumed is not None and rejudge:
                 for try_files in (*files.of_all_tries(), files):
                     requeue_judged(try_files)
-                    rename_waiting(try_files, renamed or {})
+                    update_waiting(try_files, renamed or {}, updated)
                 run = with_earlier_times(run, map(Times.without_judging, earlier_times(run)))
             if start_of is not None:
                 keep_cut(files, start_of)

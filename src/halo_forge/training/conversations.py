@@ -207,7 +207,7 @@ class _Encoder:
             what = f"the model's chat template writes 'messages[{position}]'"
             raise Unlearnable(f"{what} so that it cannot follow its prompt; record episodes with --agent-format text")
         answer, end = self._split_end(answer, message)
-        after_thinking = text[thinking.answer_start(text) or 0 :].lstrip()  # a template may reformat the thinking
+        after_thinking = text[thinking.read(text).answer_start or 0 :].lstrip()  # a template may reformat the thinking
         self.remarks[Remark.TEXT] += after_thinking not in answer
         self.remarks[Remark.THINKING] += thought not in answer
         return answer, end
@@ -352,5 +352,5 @@ def _continue_thinking(tag: str, answer: str) -> str:
         return answer
     if thinking.marks_of(answer) == marks:
         return answer.lstrip().removeprefix(marks.start).removeprefix(tag.removeprefix(marks.start))
-    ends_thinking = marks.end in answer and strip_reasoning(answer) != answer  # a program may only quote the tag
-    return answer if ends_thinking else marks.closing + answer
+    reading = thinking.read(answer)
+    return answer if reading.marks is marks and reading.answer is not None else marks.closing + answer

@@ -11,12 +11,10 @@ If a text has several sections of thinking, `split_thinking` returns them as one
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from halo_forge.answers.extract import strip_reasoning
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import TemplateRefused
@@ -138,23 +136,11 @@ def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) ->
 
 
 def split_thinking(sample: Sample) -> tuple[str, str]:
-    """A sample's thinking without its tags (empty if it has none, or misspells them), and its judged answer."""
-    text, answer, sent_apart = sample.text, strip_reasoning(sample.text), (sample.reasoning or "").strip()
-    if sample.form is not SampleForm.SOLUTION or (answer == text and not sent_apart):
-        return sent_apart, text
-
-    answer = (answer or "").lstrip("\n")
-    # The answer also has any text that precedes the thinking.
-    introduction = "" if text.endswith(answer) else os.path.commonprefix([text.lstrip("\n"), answer])  # noqa: RUF071
-    before = text.removesuffix(answer.removeprefix(introduction))
-    closed = (marks for marks in thinking.MARKS if marks.end in before)  # a template may have written the opening tag
-    marks = thinking.marks_of(text) or next(closed, thinking.THINK)
-    # The introduction may mention the tags, and its end may be the start of the opening tag.
-    thought = before.lstrip("\n")[max(0, len(introduction) - len(marks.start) + 1) :].rpartition(marks.end)[0]
-    if marks.start in thought.partition(marks.end)[0]:  # and not only in a later section
-        thought = thought.partition(marks.start)[2]
-    is_only_header = thought in marks.between  # gpt-oss has answered at once
-    return ("" if is_only_header else thought.removesuffix(marks.between).strip()) or sent_apart, answer
+    """A sample's thinking without its tags (empty if it has none), and its judged answer."""
+    reading, sent_apart = thinking.read(sample.text), (sample.reasoning or "").strip()
+    if sample.form is not SampleForm.SOLUTION or (reading.marks is None and not sent_apart):
+        return sent_apart, sample.text
+    return reading.thinking or sent_apart, (reading.answer or "").lstrip("\n")
 
 
 def with_end(tokenizer: PromptTokenizer, answer: list[int]) -> tuple[int, ...]:

@@ -125,6 +125,7 @@ CAVEAT_KINDS = {
     "agent_step_limit": _WARNING,
     "agent_context_full": _WARNING,
     "agent_format_errors": _WARNING,
+    "agent_token_limit": _WARNING,
     "agent_cost_limit": _WARNING,
     "agent_crashed": _WARNING,
     "agent_hung": _WARNING,

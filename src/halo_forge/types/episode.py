@@ -37,6 +37,7 @@ class Ending(StrEnum):
     STEP_LIMIT = "step_limit"
     CONTEXT_FULL = "context_full"
     FORMAT_ERRORS = "format_errors"  # too many replies in a row had no usable call
+    TOKEN_LIMIT = "token_limit"  # the same, where the token limit has cut some of them
     COST_LIMIT = "cost_limit"  # only with a configuration of mini-swe-agent
     FILTERED = "content_filter"  # a hosted server cut or withheld a reply
     REFUSED = "refused"  # the server kept refusing this conversation while it answered other requests

@@ -8,8 +8,8 @@ from enum import StrEnum
 from typing import Any
 
 from halo_forge._compat.pickles import loads_older_pickles
+from halo_forge.types import thinking
 from halo_forge.types.episode import Episode
-from halo_forge.types.thinking import THINK, thinks
 from halo_forge.types.usage import HasUsage, Latency
 
 
@@ -47,6 +47,11 @@ class FinishReason(StrEnum):
     def is_cut(self) -> bool:
         """Whether the answer was ended while the model was still writing: at a limit, or in a loop."""
         return self in (FinishReason.LENGTH, FinishReason.LOOP)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the answer is known to have reached its end."""
+        return self in (FinishReason.STOP, FinishReason.CODE)
 
 
 class Anomaly(StrEnum):
@@ -118,7 +123,7 @@ class Sample(HasUsage):
     @property
     def thinks(self) -> bool:
         """Whether the model thought before this answer, or instead of one."""
-        return bool(self.reasoning or self.think_tokens) or thinks(self.text) or THINK.end in self.text
+        return bool(self.reasoning or self.think_tokens) or thinking.read(self.text).marks is not None
 
     @property
     def is_cut_before_limit(self) -> bool:

@@ -12,7 +12,7 @@ def test_the_closing_text_ends_the_thinking(marks: Marks) -> None:
     assert thinking.marks_of(begun) is marks
     assert thinking.has_unfinished_thinking(begun)
     text = f"{begun}{marks.closing}42"
-    assert text[thinking.answer_start(text) :].strip() == "42"
+    assert text[thinking.read(text).answer_start :].strip() == "42"
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_gpt_oss_thinks_without_its_tokens_too(text: str) -> None:
     ["analysis = 1", "analysisResult = []", "analysis_of(x)", "analysis: it is a sum", "analysis.run()", "analysis"],
 )
 def test_the_word_analysis_is_no_thinking(text: str) -> None:
-    assert thinking.answer_start(text) == 0
+    assert thinking.read(text).answer_start == 0
 
 
 def test_decoding_keeps_the_tokens_of_marks_and_no_others() -> None:

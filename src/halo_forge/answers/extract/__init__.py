@@ -5,7 +5,7 @@ and special tokens. ``None`` means that it contains no code. Nothing is executed
 the answer, or several parts of it joined together. The only things removed are the byte order mark, CR before LF, outer
 blank lines, the indentation or quote marks of a block, and what `linking` removes to join files.
 
-`turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
+`thinking.read` removes the reasoning, and `turn` the special tokens with the text after them.
 `blocks` finds the code, `choice` decides which block is the program, and `assembly` adds what it needs from the others.
 Both look at the `top_level` of each block. The patterns of all languages are in `syntax`.
 A program in a different language is the last resort, because it is what the model answered. `completions` finds where
@@ -14,7 +14,7 @@ the continuation of a prompt ends, `infilling` fills in the middle, and `early_s
 Limits. This is not a parser: it uses line patterns, and a scanner that knows comments and strings. It can mistake
 unfenced prose for code, or the reverse; in doubt, text is kept. Comments alone do not count as code, nor does unfenced
 code in a different language. If the chat template opened the reasoning and the text ends before the closing tag, the
-reasoning can't be distinguished from an answer, unless the engine restored the opening tag.
+reasoning can't be distinguished from an answer, unless `answers.opened_thinking` has restored the opening tag.
 
 Samples that are too long are refused first, because extraction takes time and memory in halo-forge itself, where no
 sandbox limits them. Every step takes linear time: patterns are anchored to a line or possessive, and searches beyond a
@@ -33,14 +33,18 @@ from halo_forge.answers.extract.blocks import dedent, labels, parse_blocks, stri
 from halo_forge.answers.extract.choice import ExpectedProgram, Fit, choose, gives_input
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion, without_broken_rest
 from halo_forge.answers.extract.infilling import with_gap_filled
-from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.answers.requested_part import request_of
-from halo_forge.types import Outcome, Problem, Sample, SampleForm
+from halo_forge.types import Outcome, Problem, Sample, SampleForm, thinking
 from halo_forge.types.languages import Language
 
 # A short line that names a file, as a heading or a comment: "**stack.h**", "// File: stack.hpp"
 _NAMED_FILE = re.compile(r"^(?!.{0,20}# ?include).{0,60}?(?<![\w-])([\w-]{1,60}\.(?:h|hpp|py|php|sh))\b.{0,30}$", re.M)
+
+
+def strip_reasoning(text: str) -> str | None:
+    """The answer without its thinking; None if the thinking never ended and no answer came before it."""
+    return thinking.read(text).answer
 
 
 def is_only_reasoning(text: str) -> bool:

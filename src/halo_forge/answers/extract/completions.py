@@ -159,7 +159,8 @@ def _provided_names(statement: Code, variables: set[str], entry_point: str | Non
 
 def is_chat_answer(text: str) -> bool:
     """Whether a text starts as a chat model's answer does: with thinking, or with a code block and maybe prose."""
-    if thinking.thinks(text) or f"\n{thinking.THINK.end}" in text:
+    is_indented = text.lstrip("\n").startswith(("  ", "\t"))  # a function's body may mention an end mark
+    if thinking.thinks(text) or (not is_indented and thinking.read(text).lacks_start):
         return True
     fence = _FENCE_LINE.search(text)
     if fence is None:

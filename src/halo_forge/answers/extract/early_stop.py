@@ -21,13 +21,12 @@ from itertools import islice
 from typing import ClassVar
 
 from halo_forge._util.text import without_spaces
-from halo_forge.answers.extract import extract_program, normalize
+from halo_forge.answers.extract import extract_program, normalize, strip_reasoning
 from halo_forge.answers.extract.blocks import parse_blocks
 from halo_forge.answers.extract.choice import MAX_TEST_CHARS, gives_input
 from halo_forge.answers.extract.code import INCLUDE, Code
 from halo_forge.answers.extract.completeness import is_finished_code
 from halo_forge.answers.extract.literals import open_literal
-from halo_forge.answers.extract.turn import strip_reasoning
 from halo_forge.types import FinishReason, Problem, Sample, thinking
 from halo_forge.types.languages import Language
 
@@ -64,11 +63,9 @@ class ProgramEnd:
 
     def cut(self, text: str) -> str | None:
         """The text up to the end of its first complete program; ``None`` if it has none yet. Thinking is never cut."""
-        start = thinking.answer_start(text)
+        start = thinking.read(text).answer_start
         if start is None:
             return None
-        if start == 0:  # the chat template may have opened the thinking
-            start = max(0, text.find(thinking.THINK.end))
         for fence in islice(FENCE_AND_LINE_BREAK.finditer(text, start), _MAX_FENCES):
             if self._is_complete(text[: fence.end()]):
                 return text[: fence.end()]

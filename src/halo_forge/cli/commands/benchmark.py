@@ -175,6 +175,14 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     skip_unknown: Annotated[
         bool, typer.Option("--skip-unknown", help="Skip and count the samples of problems that the set does not have.")
     ] = False
+    thinking_opened: Annotated[
+        bool | None,
+        typer.Option(
+            "--thinking-opened/--no-thinking-opened",
+            help="Whether the chat template wrote <think>, so that a text without </think> is only thinking.",
+            show_default="as the samples show",
+        ),
+    ] = None
     prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
     protocol: options.Protocol = None
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing.")] = (

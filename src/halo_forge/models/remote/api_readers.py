@@ -64,6 +64,12 @@ class PartialAnswer:
         self.token_ids = [] if self.token_ids is None else self.token_ids
         self.token_ids += ids
 
+    @property
+    def may_repeat_reasoning(self) -> bool:
+        """Whether the text so far is the start of the reasoning. Some servers send cut thinking again as the text."""
+        text = "".join(self.text).strip()
+        return bool(text) and "".join(self.reasoning).lstrip().startswith(text)
+
     def ends_in_loop(self, *, streamed: bool) -> bool:
         """Whether the last tokens are all equal, apart from white space. A stream has one token in each event."""
         tokens = [thoughts + text for thoughts, text in zip(self.reasoning, self.text, strict=True) if thoughts or text]

@@ -23,7 +23,6 @@ _MIN_TRUNCATED_TOKENS = 200  # a truncated prompt keeps at least this many token
 _SLACK_TOKENS = 4  # servers may stop this many tokens before or after the end of their context
 _LOWEST_SILENT_CAP = 512  # a lower count more likely lacks the tokens of hidden thinking
 _THINK_TAG_TOKENS = 4  # tokens of the thinking tags with nothing between them
-_COMPLETE_FINISHES = (FinishReason.STOP, FinishReason.CODE)  # such an answer was not cut off while thinking
 _MAX_WITHOUT_THINKING = 3  # answers without thinking before an error; a model may skip it on an easy problem
 
 
@@ -111,7 +110,7 @@ class AnswerChecks:
         has_thought = _has_thought(choice)
         if has_thought and not self.obeys_thinking:
             raise self._ignored_option_error("--thinking off", "still thinks")
-        self.obeys_thinking = self.obeys_thinking or choice.finish in _COMPLETE_FINISHES
+        self.obeys_thinking = self.obeys_thinking or choice.finish.is_complete
         return has_thought
 
     def _check_requested_thinking(self, choice: Choice) -> None:
@@ -126,7 +125,7 @@ class AnswerChecks:
         is_hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _THINK_TAG_TOKENS
         self.obeys_thinking = is_hidden or _has_thought(choice)
         # A cut-off answer may be all thinking without a tag, if a chat template that we cannot see has opened it.
-        if choice.finish in _COMPLETE_FINISHES or self._model.template is not None:
+        if choice.finish.is_complete or self._model.template is not None:
             self._answers_without_thinking += 1
         error = self.missing_thinking_error
         if error is not None and self._answers_without_thinking >= _MAX_WITHOUT_THINKING:
@@ -146,9 +145,5 @@ class AnswerChecks:
 
 
 def _has_thought(choice: Choice) -> bool:
-    if choice.reasoning or (choice.usage.thinking or 0) > _THINK_TAG_TOKENS:
-        return True
-    if (marks := thinking.marks_of(choice.text)) is not None:
-        return bool(choice.text.partition(marks.start)[2].partition(marks.end)[0].strip())
-    before, end, _ = choice.text.partition(f"\n{thinking.THINK.end}")  # if the template opened the thinking
-    return bool(end and before.strip())
+    has_thinking_tokens = (choice.usage.thinking or 0) > _THINK_TAG_TOKENS
+    return bool(choice.reasoning or has_thinking_tokens or thinking.read(choice.text).thinking)

@@ -13,9 +13,11 @@ import logging
 import re
 from dataclasses import replace
 
+from halo_forge.answers.opened_thinking import Opening
+from halo_forge.models import prompting
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.remote.reply import Choice
-from halo_forge.models.remote.requesting import Budget, Draft, Requester, before_stop
+from halo_forge.models.remote.requesting import Budget, Draft, Requester
 from halo_forge.models.remote.server_kinds import Overflow
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.wire.chat import REASONING_CONTENT
@@ -29,7 +31,7 @@ _FREE_DRAWS = 20
 _TEST_CUTS = 3  # at a near tie, even a server that continues may take another token
 _BEFORE_WORD = re.compile(r"(?<=\S)(?= [^\W\d])")  # every tokenizer starts a new token here
 _MIN_READ_SHARE = 0.8  # of the cut answer's tokens, which the server has to count as a part of the prompt
-_OPEN_THINKING = f"{thinking.THINK.start}\n"  # starts the text of a reply that has only thinking
+_OPEN_THINKING = thinking.THINK.opening  # starts the text of a reply that has only thinking
 
 
 class Continuation:
@@ -126,11 +128,17 @@ class Continuation:
             return None
         requester = self._requester
         requester.checks.obeys_thinking = True  # that was checked for the start, and the rest need not think
-        thought, said = _parts(written) if requester.format.style is PromptStyle.CHAT else ("", written.text)
+        opening = await self._opening_of(prompt, written)
+        if requester.format.style is PromptStyle.CHAT and (written.reasoning or written.think_tokens):
+            thought, said = _parts(written)
+        else:  # any thinking came as text, and goes back so. The template writes its start mark again
+            thought, said = "", written.text.removeprefix("" if opening is None else opening.marks.opening)
         if self._trims:  # the model writes that white space again
             thought, said = (thought, said.rstrip()) if said else (thought.rstrip(), "")
 
         prefilled = self._prefilled(replace(prompt, written=written), thought, said)
+        if opening is not None or thinking.has_unfinished_thinking(written.text):  # `_with_early_end` applies them
+            prefilled = replace(prefilled, chat_stop=())
         (draft,) = await requester.answer(Request(prefilled, written.index), budget)
         rest = draft.reply
         if rest.error is not None:
@@ -139,7 +147,18 @@ class Continuation:
             return Draft(replace(written, style=rest.style, anomalies=(Anomaly.CONTEXT_FULL,)))
         if rest.refusal is not None or not _has_read(written, rest):
             return None
-        return replace(draft, reply=_with_early_end(_joined(written, thought, said, rest), prompt))
+        whole = _joined(written, thought, said, rest)
+        if opening is not None:
+            whole = replace(whole, text=opening.restored(whole.text, whole.finish_reason))
+        return replace(draft, reply=_with_early_end(whole, prompt))
+
+    async def _opening_of(self, prompt: Prompt, written: Reply) -> Opening | None:
+        """How the server's texts start, if a cut answer may be thinking that its chat template has opened."""
+        if self._requester.format.style is not PromptStyle.CHAT or prompt.answer_start:
+            return None
+        if written.reasoning or written.think_tokens or thinking.read(written.text).answer_start:
+            return None
+        return await self._requester.opened_thinking.find(prompt)
 
     async def _drawn_again(self, prompt: Prompt, cut: Reply, budget: Budget) -> Draft:
         """Draw until an answer is at least as long as the cut one, or the budget is used up.
@@ -239,7 +258,7 @@ def _joined(written: Reply, thought: str, said: str, rest: Reply) -> Reply:
 
 def _with_early_end(reply: Reply, prompt: Prompt) -> Reply:
     """Cut the joined answer at a stop sequence or after its program, either of which may span both parts."""
-    if (text := before_stop(reply.text, prompt.stop(reply.style))) is not None:
+    if (text := prompting.truncate_at_stop(reply.text, prompt.stop(reply.style))) is not None:
         return replace(reply, text=text, finish_reason=FinishReason.STOP)
     end = prompt.program_end_for(reply.style)
     if end is not None and (text := end.cut(reply.text)) is not None:

@@ -13,32 +13,24 @@ from __future__ import annotations
 import math
 from dataclasses import replace
 
+from halo_forge.answers.opened_thinking import is_unmarked
 from halo_forge.models import prompting
 from halo_forge.models.answer_watch import Ending, EndRule
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt
 from halo_forge.models.remote.api_readers import PartialAnswer
+from halo_forge.models.remote.opened_thinking import OpenedThinking
 from halo_forge.models.remote.reply import Choice
-from halo_forge.models.remote.server_kinds import OLLAMA, ServedModel
-from halo_forge.types import FinishReason, JSONObject, PromptStyle, thinking
+from halo_forge.types import FinishReason, PromptStyle, thinking
 
 
 class EarlyStop:
-    """Decides where to cut one model's answers, and learns from complete answers how its server shows thinking."""
+    """Decides where to cut one model's answers, and learns from complete answers whether its server hides thinking."""
 
-    def __init__(self, model: ServedModel, template_variables: JSONObject) -> None:
-        self._opens_thinking: bool | None = None  # whether a text starts inside the thinking; `None` if not known yet
+    def __init__(self, opened: OpenedThinking) -> None:
+        self.opened = opened
         self.hides_thinking = False
-        if model.kind is OLLAMA:  # it sends the thinking in a field of its own
-            self._opens_thinking = False
-        elif model.template is not None and (question := model.template.question(template_variables)) is not None:
-            self._opens_thinking = bool(thinking.trailing_start_mark(question))
         self._tokens_per_byte = 1 / 3  # a guess, until the server has counted the tokens of a prompt
-
-    @property
-    def may_open_thinking(self) -> bool:
-        """Whether a text without any tag may be thinking."""
-        return self._opens_thinking is not False
 
     def ends_program(self, prompt: Prompt, pieces: list[str], has_reasoning: bool) -> bool:
         """Whether the last of the streamed `pieces` has completed the program."""
@@ -58,18 +50,13 @@ class EarlyStop:
 
     def _cut(self, prompt: Prompt, text: str, has_reasoning: bool) -> str | None:
         program_end = prompt.program_end_for(PromptStyle.CHAT)
-        shows_thinking = has_reasoning or thinking.thinks(text) or thinking.THINK.end in text
-        may_be_inside_thinking = not shows_thinking and self.may_open_thinking
-        if program_end is None or may_be_inside_thinking:
+        if program_end is None:
             return None
-        return program_end.cut(text)
+        may_be_inside_thinking = not has_reasoning and self.opened.may_be_open and is_unmarked(text)
+        return None if may_be_inside_thinking else program_end.cut(text)
 
     def _learn_from_answer(self, prompt: Prompt, choice: Choice) -> None:
         has_tags = thinking.thinks(choice.text)
-        if not has_tags and thinking.THINK.end in choice.text:
-            self._opens_thinking = True
-        elif self._opens_thinking is None and choice.finish is FinishReason.STOP and prompt.written is None:
-            self._opens_thinking = False
         if choice.usage.thinking and len(choice.reasoning or "") < choice.usage.thinking and not has_tags:
             self.hides_thinking = True  # fewer characters than thinking tokens: at most a summary is shown
         if choice.usage.prompt and prompt.written is None:
@@ -93,14 +80,14 @@ class StreamWatch:
         self._has_reasoning |= bool(thought)
 
         has_thought = self._has_reasoning or watch.thinks or watch.has_closed_thinking
-        may_be_thinking = not text or (self._is_chat and not has_thought and self._stop.may_open_thinking)
+        may_be_thinking = not text or (self._is_chat and not has_thought and self._stop.opened.may_be_open)
         end = self._rule.ending(lambda: self._end_of_code(answer), tokens=None, may_be_thinking=may_be_thinking)
         return None if end is None else end.reason
 
     def _end_of_code(self, answer: PartialAnswer) -> Ending | None:
         may_close = self._is_chat and not self._stop.hides_thinking
         if may_close and self._stop.ends_program(self._prompt, answer.text, self._has_reasoning):
-            return Ending(FinishReason.CODE)
+            return None if answer.may_repeat_reasoning else Ending(FinishReason.CODE)
         return None
 
 

@@ -24,6 +24,7 @@ from functools import partial
 from itertools import chain
 from pathlib import PurePath
 
+from halo_forge.answers.opened_thinking import Opening
 from halo_forge.errors import EngineError
 from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -175,6 +176,11 @@ class OpenAIEngine:
     def can_continue(self, prompt: Prompt) -> bool:
         return self._dry_run or self._loop.start(self._continuation.is_possible(prompt)).result()
 
+    def find_opening(self, prompt: Prompt, may_ask: bool) -> Opening | None:
+        if self._dry_run:
+            return None
+        return self._loop.start(self._requester.opened_thinking.find(prompt, may_ask=may_ask)).result()
+
     def fingerprint(self) -> JSONObject:
         coroutine = take_fingerprint(self._client, self._requester.format.model, may_generate=not self._dry_run)
         return self._loop.start(coroutine).result()
@@ -189,6 +195,7 @@ class OpenAIEngine:
 
     @property
     def capabilities(self) -> Capabilities:
+        opening = self._requester.opened_thinking.known
         return Capabilities(
             lanes=self._max_conversations,
             context=self._requester.checks.context,
@@ -201,6 +208,7 @@ class OpenAIEngine:
             may_exceed_limit=self.settings.limit.has_room and self._requester.format.model.kind.is_generic,
             closes_thinking=self._requester.format.model.kind.think_budget is not None,
             prices=self._prices,
+            thinking_opened=None if opening is None else opening.marks.start,
         )
 
     def _group_size(self, prompt: Prompt) -> int:

@@ -17,6 +17,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
+from halo_forge.answers.opened_thinking import Opening
 from halo_forge.errors import EngineError, GenerationStopped, ModelError, first_line
 from halo_forge.models.base import Capabilities, split_requests
 from halo_forge.models.messages import NOTHING_YET, Prompt, Reply, Request
@@ -69,6 +70,9 @@ class LoadBalancer:
     def can_continue(self, prompt: Prompt) -> bool:
         return self._engines[0].can_continue(prompt)
 
+    def find_opening(self, prompt: Prompt, may_ask: bool) -> Opening | None:
+        return self._engines[0].find_opening(prompt, may_ask)
+
     def fingerprint(self) -> JSONObject:
         """The first server's fingerprint. Raises `ModelError` if another server has other weights."""
         first, *others = (engine.fingerprint() for engine in self._engines)
@@ -97,6 +101,7 @@ class LoadBalancer:
             lanes=sum(server.lanes for server in servers),
             context=min((server.context for server in servers if server.context is not None), default=None),
             tells_context_later=all(server.tells_context_later for server in servers),
+            thinking_opened=next(filter(None, (server.thinking_opened for server in servers)), None),
         )
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:

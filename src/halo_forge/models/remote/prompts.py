@@ -17,7 +17,7 @@ from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.chat_template import QUESTION, ChatTemplate, thinking_in_effect
 from halo_forge.models.gguf import read_header
-from halo_forge.models.messages import as_object
+from halo_forge.models.messages import Message, Prompt, Request, as_object
 from halo_forge.models.prompt_style import (
     ASSUMED_CHAT,
     WITH_TEMPLATE,
@@ -29,8 +29,10 @@ from halo_forge.models.prompt_style import (
 )
 from halo_forge.models.remote.failures import RequestRejected, TransientError
 from halo_forge.models.remote.http import ObjectReader, ServerClient
+from halo_forge.models.remote.request_format import RequestFormat, request_body
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, VLLM, ServedModel
 from halo_forge.types import PromptStyle
+from halo_forge.types.thinking import trailing_start_mark
 
 # The parts of an Ollama template that base models have too: actions without a string such as {{ .Prompt }}, tokens such
 # as <|fim_prefix|>, and white space. If anything remains without them, it is a chat template.
@@ -83,7 +85,17 @@ async def _llama_server_prompts(
     reference = replace(settings, thinking=thinking).template_arguments
     if prompt is not None:
         template.warn_of_difference(f"the server at {client.base}", reference, prompt)
-    return replace(model, template_defaults=defaults), replace(choice, thinking=thinking)
+    model = replace(model, template_defaults=defaults)
+    return replace(model, opening_mark=await _opening_mark(client, model, settings)), replace(choice, thinking=thinking)
+
+
+async def _opening_mark(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> str | None:
+    """`ServedModel.opening_mark`. The server renders a whole request, since any part of it may switch thinking off."""
+    system = () if settings.system_prompt is None else (Message("system", settings.system_prompt),)
+    question = Request(Prompt("", (*system, Message("user", QUESTION[0]["content"]))))
+    body = request_body(question, settings, RequestFormat.of(model, PromptStyle.CHAT, None), None)
+    prompt = (await client.try_json(f"{client.root}/apply-template", body)).get("prompt")
+    return trailing_start_mark(prompt) if isinstance(prompt, str) else None
 
 
 def _choice_by_file(model: ServedModel, template: ChatTemplate, default: PromptChoice) -> PromptChoice:

@@ -2,7 +2,8 @@
 
 A reply that does not hold the model's whole answer raises `AnswerFailed`, whatever its HTTP status. A model's reasoning
 is kept apart from its answer, and counted in its tokens. If there is only reasoning, it becomes the text, after a
-``<think>`` that is never closed, so that draft code in it is not judged as the answer.
+``<think>`` that is never closed, so that draft code in it is not judged as the answer. Content that only repeats the
+reasoning counts as none. An answer whose tokens reach the limit or the context is cut, whatever its finish reason.
 
 Ollama aborts an answer that repeats one token. The text up to there is the model's whole answer.
 """
@@ -15,6 +16,7 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 
 import msgspec
 
+from halo_forge.answers.opened_thinking import repeats_thinking
 from halo_forge.models.messages import ToolCall
 from halo_forge.models.remote.api_readers import (
     BROKEN_CALLS,
@@ -27,6 +29,7 @@ from halo_forge.models.remote.api_readers import (
 )
 from halo_forge.models.remote.failures import AnswerFailed, BrokenStream, EmptyAnswer, one_line, reports_server_fault
 from halo_forge.models.remote.plain_events import PlainEvent
+from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.remote.token_counts import read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, JSONObject
@@ -49,6 +52,7 @@ _FINISH_REASONS = {
 _END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
 _INTERRUPTED = re.compile("abort|cancel|timeout")  # finish reasons for which the request is not at fault
 _MAX_NAME_CHARS = 200
+_CONTEXT_SLACK_TOKENS = 1  # a server may keep the last place of its context free
 _BYTES_PER_PAID_TOKEN = 3
 _MAX_BYTES_PER_TOKEN = 4  # on average, in an answer with code
 
@@ -78,6 +82,11 @@ class Choice:
     error_if_cut: str | None = None  # if our guess of a quota caused that, the error for an answer that stays cut
     seconds: float | None = None  # from sending its request to the end of the reply
     concurrency: int = 1  # how many requests were allowed to run
+
+    @property
+    def has_thought_apart(self) -> bool:
+        """Whether the server has separated thinking from the text, or hidden it."""
+        return bool(self.reasoning or self.usage.thinking)
 
 
 class StartReader:
@@ -116,6 +125,7 @@ class ReplyReader:
     is_chat: bool
     is_ollama: bool = False
     has_tools: bool = False
+    context: int | None = None
     ends_here: Callable[[PartialAnswer], FinishReason | None] | None = None  # a reason closes the stream
     _early_end: FinishReason | None = None
     _received: PartialReply = field(default_factory=PartialReply)
@@ -207,14 +217,17 @@ class ReplyReader:
             )
         text, reasoning = "".join(answer.text), "".join(answer.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
+        # A stream that we have closed may be in the middle of its copy.
+        is_copy = repeats_thinking(text, reasoning) or (self.is_done and answer.may_repeat_reasoning)
+        text = "" if is_copy and not thinks(text) else text
+
         calls, broken_call = answer.calls.finish()
         if not calls and not broken_call and _normalized_reason(answer.reason) in _TOOL_CALL_REASONS:
             broken_call = UNPARSED_CALL  # the finish reason announces a call, but none arrived
         if answer.reason is None and self.is_chat and not calls:
             finish = self._inferred_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))
-        is_unfinished = text.count("```") % 2 or not text.strip() or has_unfinished_thinking(text)
-        if finish is FinishReason.STOP and (usage.completion or 0) >= self.max_tokens and is_unfinished and not calls:
-            finish = FinishReason.LENGTH  # some gateways say "stop" for every answer
+        if finish is not FinishReason.FILTERED and self._has_reached_limit(usage, text, has_calls=bool(calls)):
+            finish = FinishReason.LENGTH  # gateways say "stop" for every answer, and vLLM "tool_calls" for half a call
 
         choice = Choice(
             text,
@@ -236,6 +249,17 @@ class ReplyReader:
             return choice
         return self._handle_empty_answer(choice, has_looped=answer.reason == REPETITION)
 
+    def _has_reached_limit(self, usage: Usage, text: str, *, has_calls: bool) -> bool:
+        """Whether the counts show that the token limit or the context has ended an answer."""
+        tokens = usage.completion or 0
+        if tokens > self.max_tokens + SLACK_TOKENS:  # the server got no limit, or does not apply it to the thinking
+            return not has_calls and (text.count("```") % 2 == 1 or not text.strip() or has_unfinished_thinking(text))
+        if tokens >= self.max_tokens:
+            return True
+        if not (tokens and usage.prompt and self.context):
+            return False
+        return abs(self.context - usage.prompt - tokens) <= _CONTEXT_SLACK_TOKENS
+
     def _handle_empty_answer(self, choice: Choice, *, has_looped: bool) -> Choice:
         """Complete a choice without text or tool call. Raises `EmptyAnswer` if the server seems to have lost them."""
         text, usage = choice.text, choice.usage
@@ -249,7 +273,7 @@ class ReplyReader:
         has_only_thought = choice.reasoning or usage.thinking or (hit_limit and self.is_chat and not text)
         if not has_only_thought:
             return choice
-        thinking = f"{THINK.start}\n{choice.reasoning or ''}"  # the server may hide the reasoning
+        thinking = THINK.opening + (choice.reasoning or "")  # the server may hide the reasoning
         return replace(choice, text=thinking, reasoning=None, usage=replace(usage, thinking=usage.completion))
 
     def _inferred_finish(self, text: str, n_tokens: int | None, *, has_thought: bool) -> FinishReason:

@@ -35,6 +35,7 @@ from halo_forge.models.remote.failures import (
 )
 from halo_forge.models.remote.http import Backoff, ServerClient
 from halo_forge.models.remote.ollama_context import OllamaContext
+from halo_forge.models.remote.opened_thinking import OpenedThinking
 from halo_forge.models.remote.refusals import GeneralRefusalTest, RefusalTest, Refused
 from halo_forge.models.remote.reply import Choice
 from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, without_rejected
@@ -101,6 +102,7 @@ class Requester:
         format: the request format that the server accepts, as far as it is known.
         checks: checks the answers, and remembers what they have shown about the server.
         limits: the token limits that the server takes, as far as they are known.
+        opened_thinking: whether its texts start inside their thinking.
         has_answered: whether any request has been answered.
         needs_context: whether the server will report its context only after the next answer.
         moderated_ids: ids of the problems whose prompts the service's moderation refused.
@@ -136,7 +138,8 @@ class Requester:
         self.ollama_context = OllamaContext(client, fmt, settings)
         self._joins_indentation: bool | None = None
         self._tokenizer_test_lock = asyncio.Lock()
-        self._early_stop = EarlyStop(fmt.model, {**fmt.model.template_defaults, **settings.template_arguments})
+        self.opened_thinking = OpenedThinking(fmt.model, self.ask_once)
+        self._early_stop = EarlyStop(self.opened_thinking)
 
     def new_budget(self) -> Budget:
         return Budget(self._client.retry.max_failed_answers)
@@ -162,7 +165,7 @@ class Requester:
             await self._learn_from_answer(request.prompt, fmt, choices[0])
         sent = self._with_token_healing(request, fmt)
         drafts = []
-        for offset, choice in enumerate(choices):
+        for offset, choice in enumerate(await self._with_marked_thinking(request.prompt, fmt, choices)):
             reply = token_healing.restore_reply(self._reply(sent, offset, choice, fmt), request.prompt, sent.prompt)
             draft = Draft(reply, choice.may_be_longer, choice.may_continue, choice.had_no_limit, choice.error_if_cut)
             is_below_limit = (reply.n_tokens or 0) < tokens_left(request.prompt, self.settings, fmt.style)
@@ -179,6 +182,13 @@ class Requester:
             return await self._sender(self.format).short_answer(request, max_tokens, self._refusal_test(request))
         except (RequestRejected, NoAnswer, Refused):
             return None
+
+    async def _with_marked_thinking(self, prompt: Prompt, fmt: RequestFormat, choices: list[Choice]) -> list[Choice]:
+        if fmt.style is not PromptStyle.CHAT:
+            return choices
+        for choice in choices:
+            self.opened_thinking.learn(prompt, choice)
+        return [await self.opened_thinking.restored(prompt, choice) for choice in choices]
 
     def use_whole_context(self) -> None:
         if self.ollama_context.grows:
@@ -492,7 +502,7 @@ class Requester:
             text = text.removeprefix(prompt.answer_start)  # some servers repeat the prefilled start of the answer
         else:
             sent_text = prompt.text
-        if (cut := before_stop(text, prompt.stop(fmt.style))) is not None:
+        if (cut := prompting.truncate_at_stop(text, prompt.stop(fmt.style))) is not None:
             text, finish = cut, FinishReason.STOP
         anomalies = self.checks.anomalies(
             replace(choice, finish=finish), sent_text, tokens_left(prompt, self.settings, fmt.style)
@@ -526,7 +536,7 @@ def _choice_for_rejection(rejected: RequestRejected, prompt: Prompt) -> Choice |
         return Choice("", FinishReason.FILTERED, Usage(completion=0))
     if rejected.is_about_tool_call and prompt.tools:
         return Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)
-    return Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH) if rejected.hit_limit_in_thinking else None
+    return Choice(thinking.THINK.opening, FinishReason.LENGTH) if rejected.hit_limit_in_thinking else None
 
 
 def _choice_for_refusal(refused: Refused, prompt: Prompt) -> Choice | None:
@@ -540,12 +550,3 @@ def _choice_for_refusal(refused: Refused, prompt: Prompt) -> Choice | None:
 
 def _stopped_in_thinking(choice: Choice) -> bool:
     return choice.finish is FinishReason.STOP and thinking.has_unfinished_thinking(choice.text)
-
-
-def before_stop(text: str, stops: tuple[str, ...]) -> str | None:
-    """The text up to the first stop sequence after the thinking; ``None`` if there is none."""
-    start = 0  # `truncate_at_stop` skips the thinking only if the text has its opening tag
-    if not thinking.thinks(text) and thinking.THINK.end in text:  # the chat template wrote that tag
-        start = text.index(thinking.THINK.end) + len(thinking.THINK.end)
-    cut = prompting.truncate_at_stop(text[start:], stops)
-    return None if cut is None else text[:start] + cut

@@ -62,15 +62,15 @@ class Sender:
     spending: Spending
     cache_marks: CacheMarks
 
-    async def send(self, request: Request, max_tokens: int | None) -> list[Choice]:
+    async def send(self, request: Request, max_tokens: int | None, *, is_test: bool = False) -> list[Choice]:
         """Make one attempt. Raises `RequestRejected` or `TransientError`."""
 
         async def post(body: JSONObject) -> list[Choice]:
             booking = self._booking(request, max_tokens)
             choices = await self._post(request, body, self._reader(request, max_tokens), booking)
             seconds = round(booking.seconds, 4)
-            is_test = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
-            if (tokens := choices[0].usage.completion) and not is_test:
+            is_short = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
+            if (tokens := choices[0].usage.completion) and not (is_test or is_short):
                 self.spending.note_answer(booking, tokens)
             return [replace(choice, usage=self._priced(choice.usage), seconds=seconds) for choice in choices]
 
@@ -100,7 +100,7 @@ class Sender:
         backoff = self.backoff(request)
         while True:
             try:
-                return (await self.send(replace(request, count=1), max_tokens))[0]
+                return (await self.send(replace(request, count=1), max_tokens, is_test=True))[0]
             except TransientError as error:
                 await test.record_failure(error)
                 await backoff.wait(error)
@@ -174,5 +174,6 @@ class Sender:
             is_chat=style is PromptStyle.CHAT,
             is_ollama=self.fmt.model.kind is OLLAMA,
             has_tools=bool(prompt.tools),
+            context=self.fmt.ollama_context or self.fmt.model.context,
             ends_here=StreamWatch(self.early_stop, prompt, style, settings).ends_here if may_end_early else None,
         )

@@ -157,6 +157,7 @@ class ServedModel:
     prices: Prices | None = None  # if the service lists them
     slots: int | None = None  # how many conversations the server keeps in its cache, if it says so
     template: ChatTemplate | None = None  # if the server shows it
+    opening_mark: str | None = None  # with which that template opens the thinking: "" if it does not, `None` if unknown
     file: Path | None = None  # the GGUF file of a llama-server on this machine
     weights_path: str | None = None  # the directory or hub id from which vLLM has loaded the model
     root: str | None = None  # the base URL of the server's native API, if llama-swap is in front of it

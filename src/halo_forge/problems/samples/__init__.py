@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from halo_forge._util.files import Source
+from halo_forge.answers.opened_thinking import OpeningEvidence
 from halo_forge.errors import SampleFileError, pluralise
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.fields import is_prose
@@ -66,7 +67,11 @@ def raw_samples(path: str, problem_set: ProblemSet, options: SampleOptions | Non
 
 
 def _read_numbered_samples(
-    path: str, problem_set: ProblemSet, without: Container[SampleKey], options: SampleOptions | None
+    path: str,
+    problem_set: ProblemSet,
+    without: Container[SampleKey],
+    options: SampleOptions | None,
+    evidence: OpeningEvidence | None = None,
 ) -> Iterator[tuple[GivenSample, SampleKey]]:
     options = options or SampleOptions()
     options.skipped.clear()
@@ -87,6 +92,8 @@ def _read_numbered_samples(
     for answer in answers:
         total_count += 1
         problem_id = ids.find(answer)
+        if evidence is not None:
+            evidence.add_sample(Sample("", 0, **answer.fields))
         if problem_id in selected_ids:
             selected_count += 1
             key = problem_id, indices.next(problem_id, answer)
@@ -107,9 +114,13 @@ def _read_numbered_samples(
         )
 
 
-def count_samples(path: str, problem_set: ProblemSet, options: SampleOptions | None = None) -> Counter[str]:
+def count_samples(
+    path: str, problem_set: ProblemSet, options: SampleOptions | None = None, evidence: OpeningEvidence | None = None
+) -> Counter[str]:
     """The number of samples of each problem. This reads the whole file, so its errors are found before judging starts.
 
-    The file cannot be a pipe, because it is read again later.
+    The file cannot be a pipe, because it is read again later. `evidence` gets the samples of all problems, so that no
+    verdict depends on the selection.
     """
-    return Counter(problem_id for _, (problem_id, _) in _read_numbered_samples(path, problem_set, (), options))
+    samples = _read_numbered_samples(path, problem_set, (), options, evidence)
+    return Counter(problem_id for _, (problem_id, _) in samples)

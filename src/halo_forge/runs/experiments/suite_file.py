@@ -36,7 +36,7 @@ from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings, RunSpec, ScoreSett
 from halo_forge.solvers.program.definition import shipped_programs
 from halo_forge.types.events import Listener, Note, ignore
 
-_KEYS = frozenset(RunSpec.model_fields) - {"samples_file", "skip_unknown"}
+_KEYS = frozenset(RunSpec.model_fields) - {"samples_file", "skip_unknown", "thinking_opened"}
 _SET_KEYS = ("prompts", "few_shot", "data", "train_prompts", "also_test")  # each names a problem set
 _PATH_KEYS = (
     *_SET_KEYS, "model", "teacher", "only", "train_only", "python", "agent_config", "agent_program", "cluster",

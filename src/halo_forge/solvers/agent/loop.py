@@ -143,7 +143,7 @@ class _Player:
         if max_errors is not None:
             recent_errors = sum(step.format_error is not None for step in steps[-max_errors:])
             if recent_errors == max_errors:
-                return Ending.FORMAT_ERRORS
+                return Ending.TOKEN_LIMIT if any(step.is_cut for step in steps[-max_errors:]) else Ending.FORMAT_ERRORS
         if limits.max_steps is not None and len(steps) >= limits.max_steps:
             return Ending.STEP_LIMIT
         if limits.max_cost is not None and limits.cost(steps) >= limits.max_cost:

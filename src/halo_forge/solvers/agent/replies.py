@@ -8,26 +8,15 @@ from dataclasses import replace
 
 from halo_forge.models.messages import Reply, encodable
 from halo_forge.solvers.agent.config import AgentConfig
+from halo_forge.solvers.conversation import BASH
+from halo_forge.solvers.episodes.call_syntax import CALL_IN_THINKING, has_call_in_thinking, has_unparsed_call
 from halo_forge.solvers.episodes.recording import ParsedCalls, parse_tool_calls, plain_step, rejected_calls_of
-from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
+from halo_forge.types.episode import TOOL_NAME, AgentFormat, Call, Step
 
 _OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)  # anywhere in a line
 _BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")  # alone on its line
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-?[ \t]*['\"\\]?(?P<end>\w+)")  # <<EOF, <<-'EOF'
-# Signs of a tool call that the server failed to parse and left in the text. We only detect them, and never parse them.
-_UNPARSED_CALL = re.compile(
-    r"<[^<>\s]{0,20}(?:tool|function)[_\u2581]?(?:call|use)[^<>]{0,40}>"  # Qwen, DeepSeek, Kimi, MiniMax, Gemma
-    r"|<[^<>\s]{0,20}(?:function|invoke)(?:=|\s+name=)|<arg_key>"  # Qwen3-Coder, Claude's style, GLM
-    r"|\[TOOL_CALLS\]|\bto=functions\.|\bfunctions\.\w+:\d"  # Mistral, gpt-oss, Kimi
-    r"|<\|(?:python_tag|python_start|start_action|action_start)\|>|```tool_(?:code|call)"  # Llama, Command, Gemini
-    rf"|(?m:^Action: *{TOOL_NAME}\s+Action Input:)"  # ReAct
-    # What is left if the server has dropped the model's special tokens:
-    rf"""|["'](?:tool_)?name["']:\s*["']{TOOL_NAME}["']|<{TOOL_NAME}>"""
-    rf"""|\b{TOOL_NAME}(?:\[ARGS\])?[({{]["']?{TOOL_ARGUMENT}\b|\A\s*(?:```json\s*)?{{\s*"{TOOL_ARGUMENT}":""",
-    re.IGNORECASE,
-)
 _SPECIAL_TOKEN = re.compile(r"<\|\w{1,40}\|>|</s>|<end_of_turn>")
-_INLINE_CODE = re.compile(r"(?<!`)`[^`\n]+`(?!`)")
 _MIN_TOKENS_OF_A_CALL = 10
 _TRUNCATED_ERROR = "Your reply reached the token limit before its command was complete."
 
@@ -69,10 +58,13 @@ def _parse_calls(reply: Reply, step: Step, config: AgentConfig, number: int) -> 
         return ParsedCalls(error="No tool call was found in the reply, and every reply needs one.")
     if not _SPECIAL_TOKEN.sub("", answer).strip():
         return ParsedCalls(error=_empty_reply_error(step, is_text=is_text))
-    if _UNPARSED_CALL.search(_INLINE_CODE.sub("", answer)):  # an answer may quote such syntax
+    if has_unparsed_call(answer):
         return ParsedCalls(error="The reply has a tool call in its text, where it could not be parsed.")
     if number == 0 and _OPENS_BLOCK.search(answer):  # after the first step, a block is more likely part of a summary
         return ParsedCalls(error="The reply has a command in a code block, and not in a tool call.")
+    has_block_in_thinking = is_text and _parse_text_calls(step.reasoning or "", config).calls
+    if has_block_in_thinking or has_call_in_thinking(step.reasoning, [BASH]):
+        return ParsedCalls(error=CALL_IN_THINKING)
     return parsed
 
 

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import hashlib
-import re
 from dataclasses import replace
 from typing import NamedTuple
 
 from halo_forge.models.messages import SEED_SPACE, Reply, ToolCall, encodable
 from halo_forge.solvers.conversation import without_echo
+from halo_forge.solvers.episodes.call_syntax import CALL_IN_THINKING
 from halo_forge.types import Anomaly, Answer, FinishReason, Problem, Sample, thinking
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME, Call, Ending, Episode, Step
 from halo_forge.types.usage import total_usage
 
 _CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
-_END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")  # </think> alone on a line
 
 
 class ParsedCalls(NamedTuple):
@@ -26,14 +25,14 @@ class ParsedCalls(NamedTuple):
 
 def plain_step(reply: Reply) -> Step:
     """A step with the reply's text, thinking and token counts. The caller adds the tool calls."""
-    thinking_text, text = _split_thinking(encodable(reply.text))
+    reading = thinking.read(encodable(reply.text))
     echo = encodable(reply.echo or {})
     # Some servers, such as MiniMax, return the thinking inside the text and expect it back there (`Step.echo`).
-    if thinking_text and reply.tool_calls:
+    if reading.thinking and reply.tool_calls:
         echo["content"] = encodable(reply.text)
     return Step(
-        text,
-        reasoning=encodable(reply.reasoning) or thinking_text or None,
+        reading.answer or "",
+        reasoning=encodable(reply.reasoning) or reading.thinking or None,
         is_cut=reply.finish_reason.is_cut,
         model=reply.model,
         anomalies=tuple(map(str, reply.anomalies or ())),
@@ -42,19 +41,17 @@ def plain_step(reply: Reply) -> Step:
     )
 
 
-def _split_thinking(text: str) -> tuple[str, str]:
-    """A reply's thinking, without its tags, and its answer. A command in the thinking is never run."""
-    if (marks := thinking.marks_of(text)) is not None:
-        thinking_text, _, answer = text.partition(marks.end)
-        return thinking_text.partition(marks.start)[2].removesuffix(marks.between).strip(), answer.lstrip("\n")
-    end = _END_OF_THINKING.search(text)  # the opening tag was in the prompt, added by the chat template
-    return ("", text) if end is None else (text[: end.start()].strip(), text[end.end() :].lstrip("\n"))
+def call_error(reply: Reply) -> str | None:
+    """Why the calls that the server has parsed can't be run, whatever their tools are."""
+    if reply.tool_calls and thinking.read(reply.text).answer is None:  # it has a parser for calls, but not for thinking
+        return CALL_IN_THINKING
+    return reply.broken_call
 
 
 def parse_tool_calls(reply: Reply, number: int) -> ParsedCalls:
     """The tool calls of the reply with index `number`, or an error if any of them is invalid."""
-    if reply.broken_call is not None:
-        return ParsedCalls(error=reply.broken_call)
+    if (error := call_error(reply)) is not None:
+        return ParsedCalls(error=error)
     calls = []
     for position, call in enumerate(reply.tool_calls):
         command = call.arguments.get(TOOL_ARGUMENT)

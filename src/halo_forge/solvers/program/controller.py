@@ -230,7 +230,7 @@ class EpisodeController:
         # The last reply may or may not have submitted the work if it has a call, or if the program uses no tools.
         if last is None or last.calls or not self.transcript.main.has_tools:
             return None
-        return Ending.FORMAT_ERRORS if last.is_cut else Ending.FINISHED
+        return Ending.TOKEN_LIMIT if last.is_cut else Ending.FINISHED
 
     def _ending_at_exit(self, result: Execution) -> Ending | JudgeError:
         if result.killed_by is not None or result.signal is not None:

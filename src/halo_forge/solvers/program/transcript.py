@@ -14,9 +14,10 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 
 from halo_forge._util.json_size import BYTES_PER_VALUE, count_values, exceeds_depth
-from halo_forge.models.messages import Message, Reply, ToolCall, encodable
+from halo_forge.models.messages import Message, Reply, Tool, ToolCall, encodable
 from halo_forge.models.wire.served.base import Incoming
-from halo_forge.solvers.episodes.recording import plain_step, rejected_calls_of
+from halo_forge.solvers.episodes.call_syntax import CALL_IN_THINKING, has_call_in_thinking
+from halo_forge.solvers.episodes.recording import call_error, plain_step, rejected_calls_of
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.labels import MainConversation, text_of
 from halo_forge.solvers.program.signed_thinking import EchoStore
@@ -110,9 +111,9 @@ class Transcript:
         step = replace(plain_step(reply), duration_s=round(seconds, 3), aside=aside, told=told, request=request)
         if reply.finish_reason in (FinishReason.LENGTH, FinishReason.LOOP, FinishReason.FILTERED):
             step = replace(step, echo=None)  # pass on no calls: a parser may have completed a truncated one
-        elif (call_error := _tool_call_error(reply)) is not None:
+        elif (error := _tool_call_error(reply, step, turn.sent.tools)) is not None:
             step = replace(
-                step, format_error=call_error, rejected_calls=rejected_calls_of(reply), is_dropped=True, echo=None
+                step, format_error=error, rejected_calls=rejected_calls_of(reply), is_dropped=True, echo=None
             )
         else:
             step = replace(step, calls=tuple(self._register_call(call, number) for call in reply.tool_calls))
@@ -220,7 +221,9 @@ class Transcript:
         self._first_changed = min(self._first_changed, number)
 
 
-def _tool_call_error(reply: Reply) -> str | None:
+def _tool_call_error(reply: Reply, step: Step, tools: tuple[Tool, ...]) -> str | None:
     if any(exceeds_depth(dict(call.arguments), _MAX_ARGUMENT_DEPTH) for call in reply.tool_calls):
         return f"The arguments of a tool call are nested more than {_MAX_ARGUMENT_DEPTH} levels deep."
-    return reply.broken_call
+    if not reply.tool_calls and has_call_in_thinking(step.reasoning, tools):
+        return CALL_IN_THINKING
+    return call_error(reply)

@@ -69,10 +69,10 @@ function stepPart(step, model, number, tags, isRunning) {
 }
 
 /** The reply is not rendered, because its exact form is the error. */
-function formatErrorParts({ text, rejectedCalls, missingReply, formatError }) {
+function formatErrorParts({ text, rejectedCalls, missingReply, formatError, isCut }) {
   const sent = [text.trim(), rejectedCalls].filter(Boolean).join("\n\n");
   return [
-    make("p", { class: "status failed" }, "format error: nothing was run"),
+    make("p", { class: "status failed" }, `${isCut ? "cut reply" : "format error"}: nothing was run`),
     make("p", { class: "status" }, missingReply ?? "the model sent"), sent ? edgeBox("Rejected reply", sent, "") : "",
     make("p", { class: "status" }, "the error"), edgeBox("Format error", formatError, "output"),
   ];
