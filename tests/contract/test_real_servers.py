@@ -20,6 +20,7 @@ from support import real_servers
 from support.asking import HASTY
 from support.loops import TOOLS, ending, play_on, server_engine
 from support.real_servers import CONTEXT, THOUGHT, RealServer
+from support.running import read_lines, run
 
 pytestmark = pytest.mark.slow
 
@@ -88,6 +89,22 @@ def test_a_broken_call_and_thinking_alone_are_format_errors(
     with server_engine(f"{place[1]}#{model}", RETRY, max_tokens=16) as engine:
         (sample,) = play_on(engine, tmp_path)
     assert (ending(sample), sample.text, sample.error) == ("format_errors", "", None)
+
+
+@pytest.mark.usefixtures("folder")
+@pytest.mark.parametrize("parser", ["deepseek", "none"])
+def test_llama_server_gives_the_same_verdicts_with_and_without_its_parser(
+    llama_server: RealServer, parser: str
+) -> None:
+    def outcome(model: str, limit: int, **settings: Any) -> str:
+        url, fields = f"{llama_server.root}/v1#{model}", {"reasoning_format": parser}
+        run(model=url, samples=1, limit=1, greedy=True, max_tokens=limit, request_field=fields, **settings)
+        (line,) = read_lines("r.samples.jsonl")
+        return str(line["detail"].partition(":")[0] or line["outcome"])
+
+    assert outcome("drafting", 2) == "thinking cut"
+    assert outcome("drafting", 16) == "accepted"  # the cut answer is finished
+    assert outcome("unanswered", 16, fresh=True) == "thinking cut"
 
 
 SCHEMA = {"type": "object", "properties": {"path": {"type": "string"}}}

@@ -56,7 +56,14 @@ def test_the_public_names() -> None:
 def test_the_keywords_are_the_settings() -> None:
     assert list(inspect.signature(hf.run).parameters) == ["model", "prompts", "dry_run", *RunSettings.model_fields]
     score_parameters = list(inspect.signature(hf.score).parameters)
-    assert score_parameters == ["samples", "prompts", "dry_run", *ScoreSettings.model_fields, "skip_unknown"]
+    assert score_parameters == [
+        "samples",
+        "prompts",
+        "dry_run",
+        *ScoreSettings.model_fields,
+        "skip_unknown",
+        "thinking_opened",
+    ]
     assert str(inspect.signature(hf.run).parameters["samples"]) == "samples: int | None = None"
 
 

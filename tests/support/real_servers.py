@@ -36,6 +36,7 @@ MODELS = {
     "good": (THOUGHT, "\n</think>\n\n", "<tool_call>", f"{_START}</parameter>\n</function>\n", "</tool_call>"),
     "broken": (THOUGHT, "\n</think>\n\n", "<tool_call>", f"{_START}</function>\n", "</tool_call>"),
     "unanswered": (THOUGHT,),
+    "drafting": ("Perhaps:\n```bash\necho ok\n```\n", "Wait.", "Yes.", "\n</think>\n\n", "```bash\necho ok\n```"),
 }
 """What each model writes, token by token, after a prompt that has opened its thinking."""
 SPARE_TOKENS = ("\u0120and", "def", "for", "\u0120the", "\u0120of")  # they get other texts

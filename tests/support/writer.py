@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from support.running import RIGHT
 from support.serving import Act, Body, delta, error, stream
+from support.thinking_forms import is_question
 
 PROMPT_TOKENS = 10
 
@@ -38,6 +39,7 @@ class Writer:
             return error(self.refusal[0], self.refusal[1].format(asked=limit, cap=self.cap))
         whole = [delta(reasoning_content=token) for token in tokens_of(self.thought)]
         whole += [delta(content=token) for token in tokens_of(self.said)]
+        whole = [delta(content="OK")] if is_question(body) else whole
         prefilled = 0
         if last["role"] == "assistant":
             prefilled = len(tokens_of(last.get("reasoning_content", "")) + tokens_of(last["content"]))

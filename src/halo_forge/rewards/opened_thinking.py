@@ -105,7 +105,7 @@ def _is_reply(message: Mapping[str, Any]) -> bool:
 
 def _with_opening_tags(messages: Sequence[Mapping[str, Any]], opening: Opening, finish: FinishReason) -> Text:
     """The messages, with a tag in each reply whose thinking was not split off. A call that was run is no draft."""
-    tagged = []
+    tagged: list[Mapping[str, Any]] = []
     for position, message in enumerate(messages, 1):
         was_run = position < len(messages) and message.get("tool_calls")
         if _is_reply(message) and thinking_of(message) is None and not was_run:

@@ -29,6 +29,7 @@ from halo_forge.types import (
     SamplingOverrides,
 )
 from support.serving import Act, Body, End, Server, answer, error, prompt_of, right, serving
+from support.thinking_forms import is_question
 
 PROBLEM = Problem("p", "Say it.", Language.PYTHON)
 CODE = Problem("code", "def f():\n", Language.PYTHON, prompt_is_code=True)
@@ -436,6 +437,11 @@ def roomy(
     return act
 
 
+def last_limit(server: Server) -> int:
+    """That of the last request for the problem. A cut answer is followed by a question about the thinking."""
+    return int([asked.body for asked in server.asked if not is_question(asked.body)][-1]["max_tokens"])
+
+
 def test_a_prompt_that_does_not_fit_is_a_sample() -> None:
     with serving(roomy(100, 100), context=100) as server:
         samples = drawn(server, 2)
@@ -446,7 +452,7 @@ def test_an_answer_gets_the_room_that_there_is() -> None:
     with serving(roomy(100, 60), context=100) as server:
         (sample,) = drawn(server, 1)
     assert (sample.text, sample.finish_reason) == (expected(0), FinishReason.LENGTH)
-    assert server.asked[-1].body["max_tokens"] == 40
+    assert last_limit(server) == 40
 
 
 @pytest.mark.parametrize(
@@ -459,7 +465,7 @@ def test_an_answer_gets_the_room_that_there_is() -> None:
 def test_the_room_is_read_from_the_refusal(words: str) -> None:
     with serving(roomy(50, 43, words)) as server:
         (sample,) = drawn(server, 1)
-    assert server.asked[-1].body["max_tokens"] == 7
+    assert last_limit(server) == 7
     assert sample.anomalies == (Anomaly.CONTEXT_FULL,)
 
 

@@ -715,11 +715,15 @@ def test_the_advice_for_missing_samples_does_not_discard_those_of_a_fresh_run() 
 
 
 @pytest.mark.parametrize(("own_limit", "advice"), [(None, "with --max-tokens"), (8, "the problems' own max_tokens")])
-def test_an_agents_cut_replies_name_the_limit_that_cut_them(own_limit: int | None, advice: str) -> None:
+@pytest.mark.parametrize("ending", [Ending.TOKEN_LIMIT, Ending.FORMAT_ERRORS], ids=["now", "earlier releases"])
+def test_an_agents_cut_replies_name_the_limit_that_cut_them(own_limit: int | None, advice: str, ending: Ending) -> None:
     problem = replace(PROBLEMS[0], sampling=SamplingOverrides(max_tokens=own_limit))
-    cut = Episode(AgentFormat.TEXT, "", "", (Step("l", format_error="cut", is_cut=True),), Ending.FORMAT_ERRORS)
-    (caveat,) = result([judged(problem, 0, Outcome.WRONG_ANSWER, episode=cut)], [problem]).caveats
+    cut = Episode(AgentFormat.TEXT, "", "", (Step("l", format_error="cut", is_cut=True),), ending)
+    found = result([judged(problem, 0, Outcome.WRONG_ANSWER, episode=cut)], [problem])
+    (caveat,) = found.caveats
     assert caveat.advice.endswith(advice)
+    assert found.agent is not None
+    assert (found.agent.format_errors, found.agent.cut_replies) == (0, 1)
 
 
 @pytest.mark.parametrize(

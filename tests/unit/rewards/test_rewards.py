@@ -390,6 +390,27 @@ def test_thinking_that_the_trainer_has_parsed_is_not_opened_again() -> None:
     assert code_reward(["?"] * 2, [parsed, said(DRAFT)], tests=[TESTS] * 2, thinking_opened=True) == [1.0, 0.0]
 
 
+def test_an_answer_after_empty_thinking_that_the_trainer_has_removed_is_rewarded() -> None:
+    ids = [[5, 6, 2], [5, 6, 7, 2], [5, 6, 7, 8]]  # 2 ends an answer, and the limit is 4
+    answers = [said(RIGHT), said(RIGHT), said(f"A first attempt:\n```python\n{RIGHT}```")]
+    assert code_reward(["?"] * 3, answers, tests=[TESTS] * 3, completion_ids=ids, thinking_opened=True) == [1, 1, 0]
+
+    parsed = [{"role": "assistant", "reasoning_content": "Easy.", "content": RIGHT}]
+    assert code_reward(["?"] * 2, [parsed, said(RIGHT)], tests=[TESTS] * 2, thinking_opened=True) == [1, 1]
+
+
+def test_the_other_completions_show_the_opening_but_a_stray_end_mark_does_not() -> None:
+    closed, whole = f"Easy.</think>{RIGHT}", f"```python\n{RIGHT}```"
+    assert code_reward(["?"] * 3, [DRAFT, closed, DRAFT], tests=[TESTS] * 3) == [0, 1, 0]
+    assert code_reward(["?"] * 4, [DRAFT, closed, whole, RIGHT], tests=[TESTS] * 4) == [1, 1, 1, 1]
+
+
+def test_a_call_that_the_trainer_has_found_in_cut_thinking_earns_nothing() -> None:
+    call = {"function": {"name": "run", "arguments": {"code": RIGHT}}}
+    cut, at_once = ([{"role": "assistant", "content": text, "tool_calls": [call]}] for text in ("But first", ""))
+    assert code_reward(["?"] * 2, [cut, at_once], tests=[TESTS] * 2, thinking_opened=True) == [0, 1]
+
+
 def test_projects_are_rewarded_with_one_warning_unless_they_are_allowed(caplog: pytest.LogCaptureFixture) -> None:
     _warn_once.cache_clear()
     project = {"editable": "a.sh", "test": 'echo "ok - works" >"$REPORT"', "expected_tests": "works"}

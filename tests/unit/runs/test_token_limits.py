@@ -85,9 +85,10 @@ def test_an_explicit_limit_above_a_servers_cap_is_refused() -> None:
     assert refusal(asked, Writer(cap=1024), max_tokens=2000).endswith("leave out --max-tokens")
 
 
-@pytest.mark.parametrize(("text", "finish"), [("```bash\necho", "length"), (RIGHT, "stop")])
-def test_an_open_block_at_the_limit_is_cut_whatever_the_server_says(text: str, finish: str) -> None:
-    asked(lambda _, body: Act(answer(body, message={"content": text})), max_tokens=7)
+@pytest.mark.parametrize("text", ["```bash\necho", RIGHT])
+@pytest.mark.parametrize(("limit", "finish"), [(7, "length"), (8, "stop")])
+def test_an_answer_at_the_limit_is_cut_whatever_the_server_says(text: str, limit: int, finish: str) -> None:
+    asked(lambda _, body: Act(answer(body, message={"content": text})), max_tokens=limit)
     assert read_lines("r.samples.jsonl")[0]["finish_reason"] == finish
 
 

@@ -97,7 +97,7 @@ def test_a_summary_after_a_full_context_is_marked(tools: tuple[Tool, ...]) -> No
             EXITED,
             Ending.CONTEXT_FULL,
         ),
-        ([replace(LISTS, finish_reason=FinishReason.LENGTH)], EXITED, Ending.FORMAT_ERRORS),
+        ([replace(LISTS, finish_reason=FinishReason.LENGTH)], EXITED, Ending.TOKEN_LIMIT),
         ([LISTS], EXITED, Ending.FINISHED),
         ([LISTS], FAILED, Ending.CRASHED),
         ([], EXITED, Ending.CRASHED),
@@ -280,3 +280,10 @@ def test_arguments_that_could_not_be_stored_do_not_cost_the_verdict() -> None:
     game.turn(START)
     first, second = game.controller.transcript.steps
     assert ("nested" in str(first.format_error), second.calls[0].arguments) == (True, {"n": "Infinity"})
+
+
+def test_the_model_is_asked_again_if_its_only_call_is_in_its_thinking() -> None:
+    tools = (Tool("read", "", {"properties": {"path": {"type": "string"}}}),)
+    game = Game(replace(DONE, reasoning="<tool_call>\n<function=read>\n<parameter=path>\na.py"), DONE)
+    game.turn(START, tools)
+    assert [step.format_error is not None for step in game.controller.transcript.steps] == [True, False]

@@ -47,6 +47,20 @@ def test_in_text_only_the_one_block_after_the_thinking_is_run(tmp_path: Path) ->
     assert "found 2" in prompts[2].messages[-1].content
 
 
+@pytest.mark.parametrize(
+    ("config", "thought"),
+    [
+        (TOOLS, '<tool_call>\n{"name": "bash", "arguments": {"command": "rm a"}}\n</tool_call>'),
+        (TOOLS, "<tool_call>bash<arg_key>command</arg_key><arg_value>rm a</arg_value></tool_call>"),
+        (TEXT, "```bash\nrm a\n```"),
+    ],
+)
+def test_a_call_in_finished_thinking_is_a_format_error(config: AgentConfig, thought: str, tmp_path: Path) -> None:
+    sample, prompts = play(tmp_path, reply("I will do that.", reasoning=thought), config=config)
+    assert (sample.text, ending(sample), len(prompts)) == ("", "finished", 2)
+    assert "only in its thinking" in prompts[1].messages[-1].content
+
+
 def test_thinking_in_a_message_of_its_own_is_stored_without_the_tokens_after_it(tmp_path: Path) -> None:
     sample, _ = play(tmp_path, reply(f"{HARMONY.start}hm{HARMONY.closing}```bash\ntrue\n```"), config=TEXT)
     assert sample.episode is not None
@@ -58,6 +72,8 @@ def test_thinking_in_a_message_of_its_own_is_stored_without_the_tokens_after_it(
     [
         ([reply("", "true")] * 3, {"max_steps": 3}, "step_limit"),
         ([BROKEN] * 3, {}, "format_errors"),
+        ([reply("", "never", finish_reason=FinishReason.LENGTH)] * 3, {}, "token_limit"),
+        ([reply("<think>\nHm.", "never")] * 3, {}, "format_errors"),
         ([BROKEN, BROKEN, reply("", "true"), BROKEN], {}, "finished"),
         ([reply(finish_reason=FinishReason.CONTEXT)], {}, "context_full"),
         ([reply("So", finish_reason=FinishReason.LENGTH)], {"context": 107}, "context_full"),

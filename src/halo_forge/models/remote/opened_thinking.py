@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
 
-from halo_forge.answers.opened_thinking import Opening, OpeningEvidence, is_unmarked, opened_marks
+from halo_forge.answers.opened_thinking import Opening, OpeningEvidence, breaks_off, is_unmarked, opened_marks
 from halo_forge.errors import GenerationStopped
 from halo_forge.models.messages import Message, Prompt
 from halo_forge.models.remote.reply import Choice
@@ -25,7 +25,7 @@ from halo_forge.types import FinishReason, thinking
 _QUESTION = Message("user", "Reply with OK.")
 _QUESTION_TOKENS = 2048  # some models think for a page about anything
 
-Ask = Callable[[Prompt, int], Awaitable[Choice | None]]  # gets a prompt and a token limit
+Ask = Callable[[Prompt, int], Awaitable[Choice | None]]  # gets a prompt, and the most tokens that are of use
 
 
 class OpenedThinking:
@@ -67,7 +67,7 @@ class OpenedThinking:
         if _is_prefilled(prompt) or choice.has_thought_apart or not is_unmarked(choice.text):
             return choice
 
-        has_ended = choice.finish.is_complete or bool(choice.tool_calls or choice.broken_call)
+        has_ended = _has_ended(choice)
         if has_ended and prompt.messages[-1].role == "tool":  # some templates open no thinking after a tool's result
             return choice
         opening = await self.find(prompt, may_ask=not has_ended)
@@ -98,13 +98,20 @@ class OpenedThinking:
                 self._is_settled, self._settled = True, opening
             return
 
-        reply = await self._ask(question, min(_QUESTION_TOKENS, (self._model.context or 2 * _QUESTION_TOKENS) // 2))
+        reply = await self._ask(question, _QUESTION_TOKENS)
         if reply is None:
             return
         reading = thinking.read(reply.text)
         marks = None if reply.has_thought_apart else opened_marks(reading)
         self._is_settled = reply.has_thought_apart or reading.marks is not None or reply.finish.is_complete
         self._settled = None if marks is None else Opening(marks)
+
+
+def _has_ended(choice: Choice) -> bool:
+    """Whether the model has ended a reply itself. Counts that reach a limit have already made it `LENGTH`."""
+    if choice.finish is not FinishReason.UNKNOWN:
+        return choice.finish.is_complete
+    return bool(choice.usage.completion or choice.tool_calls or choice.broken_call) or not breaks_off(choice.text)
 
 
 def _is_prefilled(prompt: Prompt) -> bool:

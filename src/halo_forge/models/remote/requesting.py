@@ -138,7 +138,7 @@ class Requester:
         self.ollama_context = OllamaContext(client, fmt, settings)
         self._joins_indentation: bool | None = None
         self._tokenizer_test_lock = asyncio.Lock()
-        self.opened_thinking = OpenedThinking(fmt.model, self.ask_once)
+        self.opened_thinking = OpenedThinking(fmt.model, self._ask_within_limits)
         self._early_stop = EarlyStop(self.opened_thinking)
 
     def new_budget(self) -> Budget:
@@ -182,6 +182,10 @@ class Requester:
             return await self._sender(self.format).short_answer(request, max_tokens, self._refusal_test(request))
         except (RequestRejected, NoAnswer, Refused):
             return None
+
+    async def _ask_within_limits(self, prompt: Prompt, max_tokens: int) -> Choice | None:
+        context = self.limits.context or self.checks.context
+        return await self.ask_once(prompt, min(filter(None, (max_tokens, self.limits.cap, context and context // 2))))
 
     async def _with_marked_thinking(self, prompt: Prompt, fmt: RequestFormat, choices: list[Choice]) -> list[Choice]:
         if fmt.style is not PromptStyle.CHAT:
