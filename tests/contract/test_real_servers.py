@@ -20,7 +20,7 @@ from support import real_servers
 from support.asking import HASTY
 from support.loops import TOOLS, ending, play_on, server_engine
 from support.real_servers import CONTEXT, THOUGHT, RealServer
-from support.running import read_lines, run
+from support.running import read_lines, run, write_problems
 
 pytestmark = pytest.mark.slow
 
@@ -91,14 +91,16 @@ def test_a_broken_call_and_thinking_alone_are_format_errors(
     assert (ending(sample), sample.text, sample.error) == ("format_errors", "", None)
 
 
-@pytest.mark.usefixtures("folder")
 @pytest.mark.parametrize("parser", ["deepseek", "none"])
 def test_llama_server_gives_the_same_verdicts_with_and_without_its_parser(
-    llama_server: RealServer, parser: str
+    llama_server: RealServer, parser: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_problems("a")
+
     def outcome(model: str, limit: int, **settings: Any) -> str:
         url, fields = f"{llama_server.root}/v1#{model}", {"reasoning_format": parser}
-        run(model=url, samples=1, limit=1, greedy=True, max_tokens=limit, request_field=fields, **settings)
+        run(model=url, samples=1, greedy=True, max_tokens=limit, request_field=fields, **settings)
         (line,) = read_lines("r.samples.jsonl")
         return str(line["detail"].partition(":")[0] or line["outcome"])
 

@@ -121,6 +121,19 @@ def test_cut_thinking_is_continued_as_the_text_that_it_was(is_old: bool) -> None
     assert read_lines("r.samples.jsonl")[0]["text"] == LONG.message(Form.OPENED, LONG.tokens)["content"]
 
 
+def test_thinking_that_a_server_closes_before_its_prefill_stays_cut() -> None:
+    def closing(number: int, body: Body) -> Act:
+        if body["messages"][-1] != {"role": "assistant", "content": DRAFT}:
+            return continuing(number, body)
+        reply = answer(body, message={"content": " stop here."})
+        return Act(reply | {"usage": {"prompt_tokens": 25 + len(DRAFT), "completion_tokens": 3}})
+
+    write_problems("a")
+    asked(closing)
+    assert asked(closing, max_tokens=500)[0].passed == 0
+    assert read_lines("r.samples.jsonl")[0]["text"] == f"<think>\n{DRAFT}"
+
+
 @pytest.mark.parametrize(
     ("short", "form", "changes"),
     [("a", Form.OPENED, {}), ("", Form.OPENED, {}), ("a", Form.REPEATED, {"reasoning": DRAFT})],

@@ -13,12 +13,12 @@ import logging
 import re
 from dataclasses import replace
 
-from halo_forge.answers.opened_thinking import Opening
+from halo_forge.answers.opened_thinking import Opening, is_unmarked
 from halo_forge.models import prompting
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.remote.reply import Choice
 from halo_forge.models.remote.requesting import Budget, Draft, Requester
-from halo_forge.models.remote.server_kinds import Overflow
+from halo_forge.models.remote.server_kinds import LLAMACPP, Overflow
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.wire.chat import REASONING_CONTENT
 from halo_forge.types import Anomaly, FinishReason, PromptStyle, thinking
@@ -58,9 +58,11 @@ class Continuation:
             return None  # this says nothing about prefills, so the next cut answer repeats the test
         thought, said = _parts(whole)
         text = said.removeprefix(prompt.answer_start) or thought
+        opening = None if prompt.answer_start else await self._requester.opened_thinking.find(prompt, may_ask=False)
+        is_thinking = not thought and self._ends_in_thinking(said, opening)
 
         async def continued(start: str) -> Choice | None:
-            prefilled = self._prefilled(prompt, *((thought, start) if said else (start, "")))
+            prefilled = self._prefilled(prompt, *((thought, start) if said else (start, "")), is_thinking=is_thinking)
             return await self._requester.ask_once(prefilled, _CONTINUED_TEST_TOKENS)
 
         for cut in [found.start() for found in _BEFORE_WORD.finditer(text)][-_TEST_CUTS:]:
@@ -128,17 +130,15 @@ class Continuation:
             return None
         requester = self._requester
         requester.checks.obeys_thinking = True  # that was checked for the start, and the rest need not think
+        thought, said = _parts(written) if requester.format.style is PromptStyle.CHAT else ("", written.text)
         opening = await self._opening_of(prompt, written)
-        if requester.format.style is PromptStyle.CHAT and (written.reasoning or written.think_tokens):
-            thought, said = _parts(written)
-        else:  # any thinking came as text, and goes back so. The template writes its start mark again
-            thought, said = "", written.text.removeprefix("" if opening is None else opening.marks.opening)
+        if opening is not None:  # the thinking comes as text, and the template writes its start mark again
+            thought, said = "", written.text.removeprefix(opening.marks.opening)
+        is_thinking = self._ends_in_thinking(said, opening)
         if self._trims:  # the model writes that white space again
             thought, said = (thought, said.rstrip()) if said else (thought.rstrip(), "")
 
-        prefilled = self._prefilled(replace(prompt, written=written), thought, said)
-        if opening is not None or thinking.has_unfinished_thinking(written.text):  # `_with_early_end` applies them
-            prefilled = replace(prefilled, chat_stop=())
+        prefilled = self._prefilled(replace(prompt, written=written), thought, said, is_thinking=is_thinking)
         (draft,) = await requester.answer(Request(prefilled, written.index), budget)
         rest = draft.reply
         if rest.error is not None:
@@ -147,18 +147,28 @@ class Continuation:
             return Draft(replace(written, style=rest.style, anomalies=(Anomaly.CONTEXT_FULL,)))
         if rest.refusal is not None or not _has_read(written, rest):
             return None
+
+        if is_thinking and (rest.reasoning or rest.think_tokens):  # the server has got a parser since
+            thought, said = said.removeprefix(_OPEN_THINKING), ""
         whole = _joined(written, thought, said, rest)
         if opening is not None:
             whole = replace(whole, text=opening.restored(whole.text, whole.finish_reason))
+            if is_unmarked(whole.text):  # the template has closed the thinking, and the model has answered instead
+                return None
         return replace(draft, reply=_with_early_end(whole, prompt))
 
     async def _opening_of(self, prompt: Prompt, written: Reply) -> Opening | None:
         """How the server's texts start, if a cut answer may be thinking that its chat template has opened."""
         if self._requester.format.style is not PromptStyle.CHAT or prompt.answer_start:
             return None
-        if written.reasoning or written.think_tokens or thinking.read(written.text).answer_start:
+        if written.reasoning or thinking.read(written.text).answer_start:
             return None
-        return await self._requester.opened_thinking.find(prompt)
+        return await self._requester.opened_thinking.find(prompt, may_ask=not written.think_tokens)
+
+    def _ends_in_thinking(self, said: str, opening: Opening | None) -> bool:
+        """Whether a chat answer's text is unfinished thinking, which no parser has taken out of it."""
+        is_chat = self._requester.format.style is PromptStyle.CHAT
+        return is_chat and (thinking.has_unfinished_thinking(said) or (opening is not None and is_unmarked(said)))
 
     async def _drawn_again(self, prompt: Prompt, cut: Reply, budget: Budget) -> Draft:
         """Draw until an answer is at least as long as the cut one, or the budget is used up.
@@ -183,7 +193,12 @@ class Continuation:
             _log.warning("the server did not continue an answer to '%s'; such answers stay cut", prompt.id)
         return Draft(replace(written, style=self._requester.format.style))
 
-    def _prefilled(self, prompt: Prompt, thought: str, said: str) -> Prompt:
+    def _prefilled(self, prompt: Prompt, thought: str, said: str, *, is_thinking: bool) -> Prompt:
+        """The prompt that continues an answer. `is_thinking` says that `said` is unfinished thinking."""
+        if is_thinking and self._requester.format.model.kind is LLAMACPP:  # it closes the thinking before any content
+            marks = thinking.marks_of(said)
+            thought, said = said if marks is None else said.partition(marks.start)[2].removeprefix("\n"), ""
+
         field = "thinking" if self._requester.format.api.is_ollama_native else REASONING_CONTENT
         prefill = Message("assistant", prompt.answer_start + said, echo={field: thought} if thought else None)
         earlier = prompt.messages[:-1] if prompt.answer_start else prompt.messages
@@ -193,13 +208,14 @@ class Continuation:
             text=prompt.text + said,
             ends_before_code=False,
             program_end=None,
-            chat_stop=() if thought and not said else prompt.chat_stop,
+            chat_stop=() if is_thinking or (thought and not said) else prompt.chat_stop,
         )
 
 
 def _parts(answer: Reply | Choice) -> tuple[str, str]:
     """The thinking that the server has sent apart, and the text after it."""
-    if answer.text.startswith(_OPEN_THINKING) and thinking.has_unfinished_thinking(answer.text):
+    has_only_thought = answer.text.startswith(_OPEN_THINKING) and thinking.has_unfinished_thinking(answer.text)
+    if has_only_thought and answer.usage.thinking:  # without a count, it came as text
         return answer.text.removeprefix(_OPEN_THINKING), ""
     return answer.reasoning or "", answer.text
 
