@@ -18,6 +18,8 @@ from halo_forge.types.thinking import THINK, Marks, Reading
 
 _STARTS_AS_PROSE = re.compile(r"\s*+[A-Z][a-z']*+,? \w")
 _LAST_CHARACTERS = ".!?)*`>"  # of a sentence, a code block or a special token
+_TOO_MANY_FOR_CHANCE = 3  # texts with only an end mark
+_UNSURE_WEIGHT = 0.25  # cut thinking often looks finished, and at a low token limit most texts are cut
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,11 +70,13 @@ class OpeningEvidence:
     Attributes:
         opened: the texts that end thinking without starting it, by their marks.
         plain: the finished texts that have no thinking, or whose thinking came apart.
+        unsure: the texts without thinking that look finished, although nothing says that they are.
         has_parser: whether the thinking of any text came apart.
     """
 
     opened: Counter[Marks] = field(default_factory=Counter)
     plain: int = 0
+    unsure: int = 0
     has_parser: bool = False
 
     def add(self, text: str, finish: FinishReason = FinishReason.UNKNOWN, *, thought_apart: bool = False) -> None:
@@ -85,7 +89,8 @@ class OpeningEvidence:
         if (marks := opened_marks(reading)) is not None:
             self.opened[marks] += 1
         elif reading.marks is None and text.strip():
-            self.plain += finish.is_complete or (finish is FinishReason.UNKNOWN and not breaks_off(text))
+            self.plain += finish.is_complete
+            self.unsure += finish is FinishReason.UNKNOWN and not breaks_off(text)
 
     def add_sample(self, sample: Sample) -> None:
         if _is_reply(sample):
@@ -94,7 +99,9 @@ class OpeningEvidence:
     @property
     def opening(self) -> Opening | None:
         """What at least half of these texts show. A model that does not think may write an end mark now and then."""
-        if not self.opened or self.opened.total() < self.plain:
+        count = self.opened.total()
+        unsure = self.unsure * (_UNSURE_WEIGHT if count >= _TOO_MANY_FOR_CHANCE else 1)
+        if not count or count < self.plain + unsure:
             return None
         return Opening(max(self.opened, key=lambda marks: (self.opened[marks], marks.start)))
 

@@ -167,6 +167,10 @@ def test_the_other_samples_of_a_file_show_the_opening() -> None:
     assert scored(DRAFT, DRAFT, DRAFT, CLOSED) == (0, True)
 
 
+def test_several_end_marks_outweigh_more_drafts_that_look_finished() -> None:
+    assert scored(*[f"{DRAFT} stop.", f"First:\n{RIGHT}", DRAFT, CLOSED] * 3) == (0, True)
+
+
 def test_a_stray_end_mark_fails_no_other_sample() -> None:
     assert scored(RIGHT, f"{RIGHT}\nThat is all.", DRAFT, CLOSED) == (3, False)
 
