@@ -6,13 +6,17 @@ The setting ``thinking_opened`` says whether they did, or else each prompt, or e
 
 from __future__ import annotations
 
+import logging
 import re
 from collections.abc import Mapping, Sequence
+from functools import cache
 from typing import Any
 
 from halo_forge.answers.opened_thinking import Opening, OpeningEvidence, breaks_off
 from halo_forge.rewards.episodes import Text, text_of, thinking_of
 from halo_forge.types import FinishReason, thinking
+
+_log = logging.getLogger(__name__)
 
 # <|im_start|>assistant\n, <|assistant|>, Assistant: or [/INST]
 _ASSISTANT_HEADER = re.compile(
@@ -44,6 +48,9 @@ def with_opened_thinking(
         for evidence in (batch,) if is_stated else (batch, unstated):
             evidence.add(text_of(message), finish, thought_apart=thinking_of(message) is not None)
 
+    if unstated.opening is not None:
+        _warn_of_guess(unstated.opening.marks)
+
     tagged = []
     for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
         opening = Opening(is_stated=True) if is_stated else unstated.opening
@@ -54,6 +61,12 @@ def with_opened_thinking(
         else:
             tagged.append(_with_opening_tags(episode, opening, finish))
     return tagged
+
+
+@cache
+def _warn_of_guess(marks: thinking.Marks) -> None:
+    what = f"a batch shows that the chat template writes {marks.start}, so a completion without {marks.end} gets 0"
+    _log.warning("%s; pass thinking_opened=True for all batches, or False if that is wrong", what)
 
 
 def _finish_reasons(token_ids: Sequence[Sequence[int]]) -> list[FinishReason]:
