@@ -91,6 +91,14 @@ def test_a_broken_call_and_thinking_alone_are_format_errors(
     assert (ending(sample), sample.text, sample.error) == ("format_errors", "", None)
 
 
+def test_a_call_that_the_limit_cuts_is_not_run_and_is_no_format_error(
+    place: tuple[RealServer, str], tmp_path: Path
+) -> None:
+    with server_engine(f"{place[1]}#good", RETRY, max_tokens=4) as engine:
+        (sample,) = play_on(engine, tmp_path)
+    assert (ending(sample), sample.text, sample.error) == ("token_limit", "", None)
+
+
 @pytest.mark.parametrize("parser", ["deepseek", "none"])
 def test_llama_server_gives_the_same_verdicts_with_and_without_its_parser(
     llama_server: RealServer, parser: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
