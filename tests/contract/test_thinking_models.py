@@ -123,6 +123,11 @@ def test_the_switches_reach_the_template(model: Maker) -> None:
         write(replace(SETTINGS, thinking=False, reasoning_effort="low"))
 
 
+def test_the_template_gets_a_fixed_date(model: Maker) -> None:
+    on_that_day = "{% if strftime_now('%Y-%m-%d') == '2027-01-01' %}<think>{% endif %}"
+    assert model(LOOP, {}, TEMPLATE.replace("@", on_that_day))(SETTINGS).text.startswith("<think>")
+
+
 def test_a_switch_that_the_template_lacks_is_refused(model: Maker) -> None:
     write = model(LOOP, {}, TEMPLATE.replace("@", ""))
     with pytest.raises(ModelError, match="has no switch for thinking"):

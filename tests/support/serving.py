@@ -26,6 +26,7 @@ class End(Enum):
     RESET = auto()  # before a byte of the answer
     CUT = auto()  # in the middle of the answer
     STALL = auto()  # never
+    PAUSE = auto()  # never, but the content is sent
 
 
 @dataclass(frozen=True)
@@ -185,7 +186,8 @@ class Server:
             await reader.read()  # until the other side has had enough
             return False
         content = act.content if isinstance(act.content, bytes) else json.dumps(act.content).encode()
-        told = {"content-type": "application/json", "content-length": str(len(content)), **act.headers}
+        length = len(content) + (act.end is End.PAUSE)
+        told = {"content-type": "application/json", "content-length": str(length), **act.headers}
         lines = [
             f"HTTP/1.1 {act.status} {HTTPStatus(act.status).phrase}",
             *(f"{name}: {value}" for name, value in told.items()),
@@ -199,6 +201,8 @@ class Server:
             await asyncio.sleep(act.gap_s)
             writer.write(part)
         await writer.drain()
+        if act.end is End.PAUSE:
+            await reader.read()
         return act.end is End.WELL
 
     async def _answered(self, path: str, headers: dict[str, str], content: bytes) -> Act:

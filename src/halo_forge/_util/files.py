@@ -82,7 +82,7 @@ _EXTENSION = re.compile(r"(\.(jsonl|ndjson|json|csv|tsv|xlsx|parquet|arrow|ya?ml
 _CSV_EXTENSION = re.compile(r"\.(csv|tsv)(\.gz)?$", re.IGNORECASE)
 _YAML_EXTENSION = re.compile(r"\.ya?ml(\.gz)?$", re.IGNORECASE)
 _RUN_SUFFIX = re.compile(
-    r"(\.run)?\.json$|\.(samples|generated|steps|cut|pending|problems|hardware|trackers|spending|shelf)\.jsonl$"
+    r"(\.run)?\.json$|\.(samples|generated|steps|cut|running|pending|problems|hardware|trackers|spending|shelf)\.jsonl$"
 )
 
 

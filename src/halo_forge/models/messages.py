@@ -10,13 +10,14 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from halo_forge import _compat
 from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.answers.extract.function_end import FunctionEnd
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, SamplingOverrides
+from halo_forge.types.running import AnswerSoFar, RunningAnswers
 from halo_forge.types.usage import NO_TOKENS, HasUsage, Latency
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
@@ -141,6 +142,7 @@ class Prompt:
         own_part: if many prompts share a long prefix, such as a source file or solved examples, the text that follows
             that prefix in this prompt; otherwise empty.
         written: the start of the one requested sample, which was cut. The reply has the whole answer.
+        running: the record to which an engine adds each answer while it grows, as a `RunningAnswer`.
     """
 
     id: str
@@ -158,6 +160,14 @@ class Prompt:
     function_end: FunctionEnd | None = field(default=None, compare=False, kw_only=True)
     own_part: str = ""
     written: Reply | None = field(default=None, kw_only=True)
+    running: RunningAnswers | None = field(default=None, compare=False, repr=False, kw_only=True)
+
+    def answer_so_far(self, index: int, opening: str = "") -> AnswerSoFar:
+        """How a sample starts: with `written`, or else with the `opening` mark that its template has written."""
+        if (written := self.written) is None:
+            return AnswerSoFar(self.id, index, opening)
+        start = AnswerSoFar(self.id, index, written.text, written.reasoning or "")
+        return replace(start, n_tokens=self.written_tokens, think_tokens=written.think_tokens)
 
     @property
     def written_tokens(self) -> int:

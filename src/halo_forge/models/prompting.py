@@ -129,6 +129,13 @@ def with_full_context(reply: Reply, limit: int) -> Reply:
     return replace(reply, anomalies=(Anomaly.CONTEXT_FULL,)) if is_early else reply
 
 
+def tokens_before(written: Reply, continued_prompt: int | None) -> int | None:
+    """The tokens of a cut answer's prompt. A stopped answer has no count, so that of its continuation shows them."""
+    if written.prompt_tokens is not None or continued_prompt is None:
+        return written.prompt_tokens
+    return max(0, continued_prompt - (written.n_tokens or 0))
+
+
 def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:
     """The text before the first stop sequence in its answer, or ``None`` if there is none. Thinking is never cut."""
     start = thinking.read(text).answer_start

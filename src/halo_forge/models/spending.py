@@ -12,7 +12,7 @@ import math
 import os
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
 from halo_forge.errors import GenerationStopped
@@ -80,6 +80,7 @@ class Spending:
         spent: the cost of the requests that have ended, including those of earlier sessions.
         limits_requests: false if the caller reserves money itself, for several requests together.
         projected: gives the run's expected total, or ``None`` if that is not known yet.
+        correct_estimates: replaces the stored estimates of requests by their tokens, and returns the dollars saved.
     """
 
     def __init__(self) -> None:
@@ -88,6 +89,7 @@ class Spending:
         self.spent = Spent()
         self.limits_requests = True
         self.projected: Callable[[], float | None] = lambda: None
+        self.correct_estimates: Callable[[Mapping[str, int]], float] = lambda tokens: 0.0
         self._answers = _Answers()
         self._running: set[Booking] = set()
         self._reserved: list[float] = []
@@ -145,6 +147,11 @@ class Spending:
             by_time = stopped_answers * _HIDDEN_TOKENS_PER_S * booking.seconds
             unseen = max(by_time, _MARGIN * self._answers.longest)
         self.settle(booking, booking.usage_with(max(_MARGIN * seen_tokens, unseen)), is_estimate=True)
+
+    def recount(self, tokens: Mapping[str, int]) -> None:
+        """Count the stopped requests with these ids by the tokens that they have written, and not by estimates."""
+        with self._lock:
+            self.spent = replace(self.spent, estimated=max(0.0, self.spent.estimated - self.correct_estimates(tokens)))
 
     def note_answer(self, booking: Booking, tokens: int) -> None:
         with self._lock:

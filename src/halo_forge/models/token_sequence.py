@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections import deque
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 from halo_forge.models.answer_watch import Ending, EndRule
@@ -13,6 +14,7 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.prompting import not_finite_error, with_full_context
 from halo_forge.models.token_choice import apply_penalties, sample_tokens
 from halo_forge.types import FinishReason, PromptStyle
+from halo_forge.types.running import RunningAnswer
 
 
 class TokenSequence:
@@ -34,6 +36,8 @@ class TokenSequence:
         if (written := request.prompt.written) is not None:
             for token in written.token_ids or ():
                 self.append(token)
+        start = request.prompt.answer_so_far(request.first_index, tokenizer.think_prefix(prompt))
+        self._running = RunningAnswer(request.prompt.running, replace(start, token_ids=tuple(self.answer)))
 
     def __len__(self) -> int:
         return len(self.prompt) + len(self.answer)
@@ -66,7 +70,12 @@ class TokenSequence:
         if answer[-1] in tokenizer.eos_token_ids:
             return self.reply(FinishReason.STOP, tokenizer.whole_text(prompt, answer[:-1]))
         end = self._rule.ending(self._end_of_code, tokens=len(answer))
-        return self.without_room() if end is None else self.reply(*end)
+        reply = self.without_room() if end is None else self.reply(*end)
+        if reply is None:  # a token that ends the answer is not reported, because nothing may continue after it
+            self._running.token_ids.append(answer[-1])
+            self._running.counted_tokens = len(self._running.token_ids)
+            self._running.add(tokenizer.piece(answer[-1]))
+        return reply
 
     def _end_of_code(self) -> Ending | None:
         tokenizer, prompt, answer = self._tokenizer, self.prompt, self.answer

@@ -1,4 +1,4 @@
-"""Shows the events of a run: a live view on a terminal, otherwise a line every ten seconds."""
+"""Shows the events of a run: a live view on a terminal, otherwise lines, which get rarer as it goes on."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ from halo_forge.errors import pluralise
 from halo_forge.report.console import wrapped
 from halo_forge.report.numbers import format_dollars, format_interval, format_percent, format_seconds
 from halo_forge.report.plan_text import brief_lines
-from halo_forge.report.samples_terminal import playing_lines
+from halo_forge.report.running_text import format_clock, format_speed, format_time_left, writing_summary
+from halo_forge.report.samples_terminal import playing_lines, writing_lines
 from halo_forge.report.terminal import OUTCOME_STYLES
 from halo_forge.results.schema import Result
 from halo_forge.types.events import (
@@ -36,14 +37,15 @@ from halo_forge.types.events import (
     with_elapsed_time,
 )
 
-_LINE_EVERY_S = 10.0
+_LINE_EVERY_S, _LONGEST_PAUSE_S = 10.0, 900.0
+_PAUSE_SHARE = 1 / 30  # of the time so far, so that a night gets fewer than 200 lines
 _CLOCK_TICK_S = 1.0
 _FIRST_WAITING_LINE_S, _WAITING_LINE_EVERY_S = 3.0, 30.0
 _LABEL_WIDTH, _COLUMN_GAP, _BAR_WIDTH = 10, 1, 30  # characters
 _SEPARATOR = " · "
 _LONGEST_NAME = 30
-_MAX_EPISODES = 10
-_RESERVED_LINES = 14  # terminal lines for all but the episodes; a view taller than the terminal can't be redrawn
+_MAX_LISTED = 10  # episodes, or running answers
+_RESERVED_LINES = 14  # terminal lines for all but those lists; a view taller than the terminal can't be redrawn
 _MAX_ACTIVITIES = 3
 
 
@@ -112,11 +114,12 @@ class Display(Closeable):
 
     def _write_line(self, event: Counted | Waiting | Progress) -> None:
         now = time.monotonic()
+        pause_s = min(_LONGEST_PAUSE_S, max(_LINE_EVERY_S, _PAUSE_SHARE * (now - self._started)))
         if self._last_event is None:  # the step has just started
             self._last_line_time = now
             if isinstance(event, Waiting) and event.total_bytes is not None:
                 self._console.print(Text(event.title), soft_wrap=True)
-        elif not isinstance(event, Waiting) and now - self._last_line_time >= _LINE_EVERY_S:
+        elif not isinstance(event, Waiting) and now - self._last_line_time >= pause_s:
             self._last_line_time = now
             line = progress_line(event) if isinstance(event, Progress) else self._counter_line(event)
             self._console.print(Text(line), soft_wrap=True)
@@ -151,7 +154,7 @@ class Display(Closeable):
         parts = [f"{event.title}: {event.done}/{event.total or '?'}", event.detail]
         if first_done < event.done < event.total:
             seconds_each = (now - first_time) / (event.done - first_done)
-            parts.append(f"about {format_seconds(seconds_each * (event.total - event.done))} left")
+            parts.append(format_time_left(seconds_each * (event.total - event.done)))
         return ", ".join(filter(None, parts))
 
     def _render_wait(self, event: Waiting) -> RenderableType:
@@ -184,9 +187,13 @@ def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
     view.add_row("judged", _bar(progress.judged, progress.total, text_width))
     for label, parts in _status_rows(progress):
         view.add_row(label, _wrapped(parts, text_width))
+
+    lists = bool(progress.playing) + bool(progress.running)
+    max_lines = max(1, min(_MAX_LISTED, (height - _RESERVED_LINES) // max(1, lists)))
     if progress.playing:
-        max_episodes = max(1, min(_MAX_EPISODES, height - _RESERVED_LINES))
-        view.add_row("playing", Text("\n").join(playing_lines(progress.playing, text_width, max_episodes)))
+        view.add_row("playing", Text("\n").join(playing_lines(progress.playing, text_width, max_lines)))
+    if progress.running:
+        view.add_row("writing", Text("\n").join(writing_lines(progress.running, text_width, max_lines)))
     return view
 
 
@@ -233,7 +240,9 @@ def _wrapped(parts: list[Text], text_width: int) -> Text:
 
 def _pace(progress: Progress) -> list[str]:
     rate, remaining = progress.tokens_per_second, progress.seconds_left
-    parts = [] if rate is None else [f"{rate:.0f} tokens/s"]
+    parts = [] if progress.elapsed_s is None else [f"{format_clock(progress.elapsed_s)} elapsed"]
+    if rate is not None:
+        parts.append(format_speed(rate))
     if progress.outage_s is not None:
         parts.append(with_elapsed_time("waiting for the server", progress.outage_s))
     if progress.steps:
@@ -246,7 +255,7 @@ def _pace(progress: Progress) -> list[str]:
     if progress.is_slowed_by_limit:
         parts.append("slowed by --max-cost")
     if remaining is not None:
-        parts.append(f"about {format_seconds(remaining)} left")
+        parts.append(format_time_left(remaining))
     if progress.is_busy:
         parts.append("the machine is busy")
     return parts
@@ -282,6 +291,8 @@ def progress_line(progress: Progress) -> str:
         parts.append(f"{progress.unscored} NOT JUDGED")
     if progress.playing:
         parts.append(f"{len(progress.playing)} playing")
+    if progress.running:
+        parts.append(writing_summary(progress.running))
     if progress.endings:
         parts.append("endings: " + ", ".join(f"{number} {ending}" for ending, number in progress.endings))
     return _SEPARATOR.join(parts + _pace(progress) + _activities(progress))

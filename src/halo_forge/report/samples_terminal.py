@@ -1,4 +1,4 @@
-"""Shows samples at a terminal: lists of failures and of running episodes, and one problem in full for ``--show``."""
+"""Shows samples at a terminal: lists of failures and of running work, and one problem in full for ``--show``."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import FACT_LABELS, SIDE_STEP_TITLES, episode_warnings
 from halo_forge.report.escaping import printable
 from halo_forge.report.numbers import format_count, format_seconds
+from halo_forge.report.running_text import answer_state, pace_text, writing_title
 from halo_forge.report.terminal import OUTCOME_STYLES, plain_table
 from halo_forge.report.transcript import (
     changed_nothing,
@@ -29,6 +30,7 @@ from halo_forge.results.unfinished import is_running
 from halo_forge.store import JudgedSample
 from halo_forge.types import FinishReason, Outcome, Sample
 from halo_forge.types.episode import AgentFormat, Call, EpisodeProgress, Step
+from halo_forge.types.running import AnswerProgress
 
 _MAX_LISTED_IDS = 5
 _MAX_LISTED_EPISODES = 32  # the default number of concurrent episodes
@@ -40,7 +42,7 @@ _KEPT_CHARS = 400  # characters kept of a line that is more than twice as long
 def playing_lines(episodes: Sequence[EpisodeProgress], width: int, limit: int) -> list[Text]:
     """A line of at most `width` characters for each episode, the longest episodes first. At most `limit` are listed."""
     shown = sorted(episodes, key=lambda episode: -episode.steps)[:limit]
-    names = [_episode_name(episode) for episode in shown]
+    names = [_sample_name(episode.problem_id, episode.index) for episode in shown]
     name_width = max(map(len, names))
     lines = []
     for name, episode in zip(names, shown, strict=True):
@@ -54,19 +56,42 @@ def playing_lines(episodes: Sequence[EpisodeProgress], width: int, limit: int) -
     return lines
 
 
-def _episode_name(episode: EpisodeProgress) -> str:
-    name = printable(episode.problem_id)
+def writing_lines(answers: Sequence[AnswerProgress], width: int, limit: int) -> list[Text]:
+    """A line for each running answer, which ends with its latest words. The longest `limit` answers are listed."""
+    longest = sorted(answers, key=lambda answer: -answer.tokens)[:limit]
+    shown = [answer for answer in answers if answer in longest]  # lines that change places can't be read
+    names = [_sample_name(answer.problem_id, answer.number) for answer in shown]
+    lines = []
+    for name, answer in zip(names, shown, strict=True):
+        line = Text(
+            f"{name:<{max(map(len, names))}}  {format_count(answer.tokens):>5} tokens  {answer_state(answer):<9} "
+        )
+        room = max(0, width - line.cell_len)
+        line.append(printable(" ".join(answer.last_words.split()))[-room:] if room else "", "dim")
+        line.truncate(width, overflow="ellipsis")
+        lines.append(line)
+    if len(answers) > limit:
+        lines.append(Text(f"and {len(answers) - limit} more", "dim"))
+    return lines
+
+
+def _sample_name(problem_id: str, index: int) -> str:
+    name = printable(problem_id)
     if len(name) > _MAX_NAME_CHARS:  # ids mostly differ at their end
         name = f"…{name[1 - _MAX_NAME_CHARS :]}"
-    return f"{name} #{episode.index}" if episode.index else name
+    return f"{name} #{index}" if index else name
 
 
 def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[RenderableType]:
-    """The episodes that have not ended, and the ids of some failures of each kind."""
+    """The episodes and answers that have not ended, and the ids of some failures of each kind."""
     if overview.playing:
         state = "being played" if is_running(result) else "interrupted"
         yield Text(f"\n{pluralise(len(overview.playing), 'episode')} {state}", "dim")
         yield from playing_lines(overview.playing, width, _MAX_LISTED_EPISODES)
+    if (writing := overview.writing).answers:
+        pace = "" if writing.pace is None else f": {pace_text(writing.pace)}"
+        yield Text(f"\n{writing_title(len(writing.answers), is_running=writing.pace is not None)}{pace}", "dim")
+        yield from writing_lines([answer.progress for answer in writing.answers], width, _MAX_LISTED_EPISODES)
     if not overview.failed:
         return
     has_endings = any(kind.ending is not None for kind in overview.failed)

@@ -366,7 +366,8 @@ def _redrawn(run: _JudgedRun) -> Iterator[Caveat]:
     samples = run.result.samples
     if samples.redrawn >= max(2, _NOTABLE_REDRAWN_SHARE * samples.total):
         what = f"{run.share(Affected(samples.redrawn))} broke off and were drawn again, which favours short answers"
-        yield Caveat("redrawn", what, "if a gateway ends long requests, raise its time-out", samples=samples.redrawn)
+        advice = "avoid stops during long answers, and if a gateway ends long requests, raise its time-out"
+        yield Caveat("redrawn", what, advice, samples=samples.redrawn)
 
 
 def _filtered(run: _JudgedRun) -> Iterator[Caveat]:

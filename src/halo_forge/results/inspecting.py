@@ -19,6 +19,7 @@ from halo_forge.results.companion_files import files_of_result, scope_of, stored
 from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import Restart, RunWatch
+from halo_forge.results.unjudged import Writing, read_writing
 from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.following import StoreFollower
 from halo_forge.store.lines import decode_generated, intact_lines
@@ -47,6 +48,7 @@ class Overview:
 
     failed: dict[FailureKind, list[str]] = field(default_factory=dict)
     playing: tuple[EpisodeProgress, ...] = ()
+    writing: Writing = field(default_factory=Writing)
 
     def add(self, events: Iterable[Restart | JudgedSample]) -> None:
         """Record the failures in one pass over a run, in which a `Restart` can only precede the samples."""
@@ -67,6 +69,7 @@ def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
     watch, overview = RunWatch(files), Overview()
     overview.add(watch.read_new())
     overview.playing = tuple(watch.store.playing.values())
+    overview.writing = read_writing([watch.store, *map(StoreFollower, files.of_all_tries())], watch.state)
     return watch.result(), overview
 
 

@@ -1,7 +1,8 @@
-"""Reads the episodes of an unfinished run that have no verdict yet, so that reports can show them like samples."""
+"""Reads the episodes and the answers of an unfinished run that have no verdict yet, so that reports can show them."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -9,8 +10,10 @@ from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.schema import RunState
 from halo_forge.store.following import StoreFollower
+from halo_forge.store.running import Pace
 from halo_forge.types import Sample, SampleForm, SampleKey
 from halo_forge.types.episode import AgentFormat, Episode
+from halo_forge.types.running import AnswerSoFar
 from halo_forge.types.usage import total_usage
 
 
@@ -29,6 +32,24 @@ class UnjudgedEpisode:
     sample: Sample
     outline: EpisodeOutline
     stage: Stage
+
+
+@dataclass(frozen=True, slots=True)
+class Writing:
+    """The answers that a run is writing, with its `pace`; or without one, those that a stopped run has kept."""
+
+    answers: tuple[AnswerSoFar, ...] = ()
+    pace: Pace | None = None
+
+
+def read_writing(stores: Iterable[StoreFollower], state: RunState | None) -> Writing:
+    """`stores` follow the tries of one run, of which only one is written at a time."""
+    for answers, pace in (store.read_writing() for store in stores):
+        if state is RunState.RUNNING and (running := tuple(one for one in answers if not one.is_stopped)):
+            return Writing(running, pace)
+        if state is RunState.STOPPED and (kept := tuple(one for one in answers if one.question is not None)):
+            return Writing(kept)
+    return Writing()
 
 
 def read_unjudged(

@@ -49,6 +49,7 @@ def recording(spending: Spending | None, files: RunFiles, prices: Prices | None,
         with store_errors(files.result):
             is_paid = prices is not None or files.spending.exists()
             spending.start(prices, limit, read_spent(files, prices) if is_paid else Spent(), log.add)
+        spending.correct_estimates = log.correct_estimates
         yield
 
 

@@ -6,7 +6,7 @@ import contextlib
 import heapq
 import threading
 import time
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
@@ -14,14 +14,17 @@ from halo_forge._util.threads import periodically
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import Reply
 from halo_forge.models.spending import Spending
+from halo_forge.runs.time_left import can_estimate, tokens_left
 from halo_forge.store import Scope
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 from halo_forge.types.episode import Ending, EpisodeProgress
 from halo_forge.types.events import Done, InterimResults, Listener, Progress
+from halo_forge.types.running import AnswerProgress, RunningAnswers
 
 _REPORT_EVERY_S = 0.2
 _FIRST_ESTIMATE_S = 3.0  # before this, the speed is too uncertain for an estimate of the time left
 _SAMPLES_TO_PROJECT = 3
+_REMEMBERED_LENGTHS = 500
 _SHORTEST_OUTAGE_S = 2.0  # shorter outages are not shown, because one retried request is not an outage
 _COMMAND_CHARS = 300  # a command is truncated to this length for display, because it may contain a whole file
 _INTERIM_MAX_AGE_S = 1.0  # an `InterimResults` is reused for this long
@@ -55,6 +58,7 @@ class Counts:
         activities: descriptions of the set-up work for judging that is in progress, such as installing packages.
         try_number: the try that is being counted, from 1.
         endings: how the episodes so far ended, including those of earlier sessions.
+        running: the answers that the model is writing; ``None`` if no model is asked.
     """
 
     total: int
@@ -76,6 +80,8 @@ class Counts:
     started: float = field(default_factory=time.monotonic)
     endings: Counter[Ending] = field(default_factory=Counter)
     spending: Spending | None = None
+    running: RunningAnswers | None = None
+    _lengths: deque[int] = field(default_factory=lambda: deque(maxlen=_REMEMBERED_LENGTHS))  # of this session's answers
     _cost_of_samples: float = 0.0  # of those of this session
     _cost_of_steps: defaultdict[SampleKey, float] = field(default_factory=lambda: defaultdict(float))
     _active_episodes: dict[SampleKey, EpisodeProgress] = field(default_factory=dict)
@@ -99,9 +105,11 @@ class Counts:
     def generated(self, sample: Sample) -> None:
         """Count a sample that the model has finished."""
         with self._lock:
+            earlier_tokens = 0 if self.running is None else self.running.end(sample.key)
             self.generated_now += 1
-            if sample.episode is None:  # `stepped` has already counted an episode's tokens
-                self.tokens += sample.n_tokens or 0
+            if sample.episode is None and sample.n_tokens:  # `stepped` has already counted an episode's tokens
+                self.tokens += max(0, sample.n_tokens - earlier_tokens)
+                self._lengths.append(sample.n_tokens)
             self.last_sample_at = time.monotonic()
             self.judged_at_last_sample = self.judged_now
             self._active_episodes.pop(sample.key, None)
@@ -144,10 +152,14 @@ class Counts:
 
     @property
     def tokens_per_second(self) -> float | None:
-        """Generation speed of this session up to its last sample; ``None`` if no tokens were counted."""
-        if not self.tokens or self.last_sample_at is None:
-            return None
-        return self.tokens / max(0.001, self.last_sample_at - self.started)
+        """This session's speed, with the running answers; ``None`` if no tokens were counted."""
+        with self._lock:
+            running, running_tokens = self._running_answers()
+            tokens, until = self.tokens + running_tokens, time.monotonic() if running else self.last_sample_at
+        return None if not tokens or until is None else tokens / max(0.001, until - self.started)
+
+    def _running_answers(self) -> tuple[tuple[AnswerProgress, ...], int]:
+        return ((), 0) if self.running is None else self.running.progress()
 
     @property
     def seconds_left(self) -> float | None:
@@ -155,6 +167,9 @@ class Counts:
 
         Judging runs at lower priority while a model generates, so its speed then does not predict its later speed.
         """
+        with self._lock:
+            written = [answer.tokens for answer in self._running_answers()[0]]
+            lengths, unfinished = list(self._lengths), max(len(written), len(self._active_episodes))
         since, done, remaining = self.started, self.generated_now, self.to_generate - self.generated_now
         if remaining <= 0:  # only judging is left
             since = self.started if self.last_sample_at is None else self.last_sample_at
@@ -163,6 +178,10 @@ class Counts:
         elapsed = time.monotonic() - since
         if elapsed < _FIRST_ESTIMATE_S or remaining <= 0 or done <= 0:
             return None
+        if not can_estimate(self.generated_now or done, unfinished):
+            return None
+        if written and lengths and (speed := self.tokens_per_second):
+            return tokens_left(lengths, written, max(0, remaining - len(written))) / speed
         return elapsed / done * remaining
 
     def projected_cost(self) -> float | None:
@@ -218,6 +237,8 @@ class Counts:
             projected_cost=self.projected_cost() if self.generated_now >= _SAMPLES_TO_PROJECT else None,
             spent_estimated=0.0 if self.spending is None else self.spending.spent.estimated,
             is_slowed_by_limit=self.spending is not None and self.spending.is_slowing,
+            elapsed_s=time.monotonic() - self.started,
+            running=self._running_answers()[0],
         )
 
 

@@ -41,6 +41,7 @@ from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.opened_model import OpenedModel
 from halo_forge.runs.pipeline import missing_requests
 from halo_forge.runs.reuse import ModelChanges
+from halo_forge.runs.running import StoppedAnswers
 from halo_forge.runs.token_limit import generate_or_finish
 from halo_forge.runs.tries import LaterTries
 from halo_forge.runs.work import Session
@@ -54,6 +55,7 @@ from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Problem, PromptStyle, Sample
 from halo_forge.types.events import Note, Planned, waiting
 from halo_forge.types.plan import DryRun, EpisodePlan, RunPlan
+from halo_forge.types.running import RunningAnswers
 
 Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
@@ -73,6 +75,7 @@ class Generation:
         self._request, self._judging, self._problems, self._changes = model.request, judging, problems, changes
         self._session, self._store, self._listener = session, session.store, session.listener
         self._is_loaded = False
+        self._running = RunningAnswers()
 
     def draw(self, scope: Scope) -> EngineError | None:
         """Generate and judge the first tries in `scope`. Returns the error if generation failed."""
@@ -120,6 +123,7 @@ class Generation:
                 self._load,
                 outage,
                 spending_of(self.model.engine),
+                self._running,
             )
             return later.run(scope.of(store.read_judged()), spec.max_tries)
 
@@ -144,6 +148,7 @@ class Generation:
         self._expect(counts.to_generate)
         self._load()
         counts.outage_s = partial(outage_s, self.model.engine)
+        counts.running = self._running
         counts.follow(spending_of(self.model.engine))
         with contextlib.ExitStack() as stack:
             try:
@@ -209,6 +214,7 @@ class Generation:
     def _fall_back(self, unfit: EngineUnfit) -> None:
         store, failed = self._store, self.model
         has_texts = store.judged_keys or store.waiting_keys or store.cut or store.files.steps.exists()
+        has_texts = has_texts or store.files.running.exists()
         if failed.engine_request is None or has_texts:  # the texts of two engines must not be mixed
             raise unfit
 
@@ -235,6 +241,7 @@ class Generation:
             on_episode=counts.played,
             cancel=cancel,
             overlay=self._request.overlay,
+            running=self._running,
         )
         try:
             with self._request.solver.open(engine, session) as sampler:
@@ -257,7 +264,7 @@ class Generation:
             needs_fresh=not spec.policy.changes_stored_answers,
         )
         is_cheap = limit <= USUAL_ANSWER_TOKENS or request.source.engine == "scripted"
-        if is_cheap or request.solver.agent or self._store.cut:
+        if is_cheap or request.solver.agent or self._store.cut or self._store.files.running.exists():
             return generate
 
         first = [(missing.problem.id, missing.first_index) for missing in islice(self._missing(scope), FIRST_ANSWERS)]
@@ -284,13 +291,23 @@ class Generation:
             raise different_run(store.files, list(self._changes.differences))
         self._record_engine()
 
-        generate = partial(generate_or_finish, engine, request.sampling, sampler, requests, self._session.cancel)
+        generate = partial(self._generate_or_continue, sampler, requests)
         model_has_priority = runs_on_this_cpu(engine) and request.solver.agent is None
         samples = self._judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
 
         was_completion = store.record.model.prompt_style == PromptStyle.COMPLETION
         may_refuse_chat = isinstance(engine, ServesWeights) and not was_completion
         return _of_one_style(engine, store, samples) if may_refuse_chat else samples
+
+    def _generate_or_continue(self, sampler: Sampler, requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
+        engine, settings, cancel = self.model.engine, self._request.sampling, self._session.cancel
+        if self._request.solver.agent is not None:  # an episode resumes with its last whole step
+            return generate_or_finish(engine, settings, sampler, requests, cancel)
+
+        # The rest of an answer is computed in another order, so the same seed need not give it again.
+        on_continue = partial(identity.add_to_model, self._store, ModelRecord(deterministic=False))
+        stopped = StoppedAnswers(self._running, engine, settings, self._listener, on_continue)
+        return map(stopped.marked, generate_or_finish(engine, settings, sampler, stopped.requests(requests), cancel))
 
     def _record_engine(self) -> None:
         store, engine = self._store, self.model.engine

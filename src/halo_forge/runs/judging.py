@@ -24,6 +24,7 @@ from halo_forge.results.hardware.session import Session, decode_session, encode_
 from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
 from halo_forge.runs.pipeline import Pipeline
+from halo_forge.runs.running import storing
 from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunFiles, RunStore
@@ -356,8 +357,9 @@ def judge_all(
     counts.activities = judging.tasks.activities
     dedup_digest = digest if judges_by_program(judging.verifier) else None
     pipeline = Pipeline(verifier, problems_by_id, store, counts, judging.workers, cancel, dedup_digest, work.history)
+    keeping = contextlib.nullcontext() if counts.running is None else storing(counts.running, store, counts)
     try:
-        with reporting(counts, listener):
+        with reporting(counts, listener), keeping:
             pipeline.run(work.backlog, work.generate)
     except EngineError as error:
         return error

@@ -28,6 +28,7 @@ _MAX_REASON_CHARS = 200  # characters, in a line of --results-jsonl
 _OUR_VERDICT = re.compile(rf"passed$|timed out$|not judged: |failed: ({'|'.join(Outcome)})\b")  # see `to_human_eval`
 _FOLDER_ENDINGS = ("", ".", "..")  # a path with one of these after its last slash cannot be a file
 _IS_PAGE = head_matches(rb'<meta name="generator" content="halo-forge ')
+_IS_RUNNING = lines_with("pace", "answers")
 _IS_SAMPLES = lines_with("problem_id", "index", "text", "times")
 
 
@@ -67,6 +68,7 @@ def run_outputs(result: Path) -> list[Output]:
         Output(files.samples, _IS_SAMPLES),
         Output(files.generated, _IS_SAMPLES),
         Output(files.cut, _IS_SAMPLES),
+        Output(files.running, _IS_RUNNING),
         Output(files.steps, lines_with("problem_id", "problem_hash", "step")),
         Output(files.shelf, lines_with("problem_id", "prompt", "asked", "limits")),
         Output(files.spending, lines_with("usage", "usd")),
@@ -81,6 +83,7 @@ def run_outputs(result: Path) -> list[Output]:
     for later in later_tries:
         outputs.append(Output(later.run, document_with("try", "feedback")))
         outputs += [Output(path, _IS_SAMPLES) for path in (later.samples, later.generated, later.cut)]
+        outputs.append(Output(later.running, _IS_RUNNING))
     return outputs
 
 

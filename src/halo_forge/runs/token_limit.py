@@ -67,7 +67,7 @@ class HigherLimit:
         ):
             return _before_closing(sample, budget)
         is_cut = sample.finish_reason is FinishReason.LENGTH
-        return sample if is_cut and _has_room(sample, self._settings(self.new, sample)) else None
+        return sample if is_cut and has_room(sample, self._settings(self.new, sample)) else None
 
     def check_all_fit(self, files: RunFiles) -> None:
         """Raise `StoreError` if the new limits would have cut a stored answer. One may fall as the other rises."""
@@ -151,15 +151,15 @@ def generate_or_finish(
     def for_engine() -> Iterator[GenerationRequest]:
         for request in requests:
             problem, cut = request.problem, request.cut
-            if cut is not None and not _has_room(cut, settings.of(problem)):  # its problem has a limit of its own
+            if cut is not None and not has_room(cut, settings.of(problem)):  # its problem has a limit of its own
                 unchanged.append(cut)
             elif (
                 cut is None
-                or _continues(engine, settings, problem, cut)
+                or can_continue(engine, settings, problem, cut)
                 or (_has_filled_context(cut) and capabilities(engine).fills_context)  # it can draw one as long
             ):
                 yield request
-            elif _is_reproducible(engine, settings.of(problem)):
+            elif is_reproducible(engine, settings.of(problem)):
                 yield replace(request, cut=None)
             else:
                 raise NeedsNewRun(_cannot_continue(engine, cut))
@@ -170,15 +170,15 @@ def generate_or_finish(
 
 def cannot_finish(engine: Engine | Sampler, settings: SamplingSettings, problem: Problem, cut: Sample) -> bool:
     """Whether a higher limit would be refused for this cut sample. A server is tested with a few tokens."""
-    return not (_is_reproducible(engine, settings.of(problem)) or _continues(engine, settings, problem, cut))
+    return not (is_reproducible(engine, settings.of(problem)) or can_continue(engine, settings, problem, cut))
 
 
-def _continues(engine: Engine | Sampler, settings: SamplingSettings, problem: Problem, cut: Sample) -> bool:
+def can_continue(engine: Engine | Sampler, settings: SamplingSettings, problem: Problem, cut: Sample) -> bool:
     is_known = bool(cut.n_tokens and (cut.text or cut.token_ids))
     return is_known and isinstance(engine, ContinuesAnswers) and engine.can_continue(prompt_for(problem, settings))
 
 
-def _is_reproducible(engine: Engine | Sampler, settings: SamplingSettings) -> bool:
+def is_reproducible(engine: Engine | Sampler, settings: SamplingSettings) -> bool:
     return settings.is_greedy or engine.info.deterministic
 
 
@@ -187,7 +187,7 @@ def _cannot_continue(engine: Engine | Sampler, cut: Sample) -> str:
     return f"{who} cannot continue the answer to '{cut.problem_id}', {_WHY_NEW_RUN}"
 
 
-def _has_room(sample: Sample, settings: SamplingSettings) -> bool:
+def has_room(sample: Sample, settings: SamplingSettings) -> bool:
     return (sample.n_tokens or 0) < (settings.limit.total if sample.thinks else settings.max_total_tokens)
 
 

@@ -24,6 +24,7 @@ from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.store import JudgedSample, RunStore
 from halo_forge.types import Feedback, Prices, Problem, Sample, SampleKey, Turn, Verdict
 from halo_forge.types.events import Listener, Note, waiting
+from halo_forge.types.running import RunningAnswers
 from halo_forge.verifiers.feedback import feedback
 from halo_forge.verifiers.verdict import judge
 
@@ -59,6 +60,7 @@ class LaterTries:
     load: Callable[[], None]
     outage_s: Callable[[], float | None]
     spending: Spending | None
+    running: RunningAnswers
 
     def run(self, first_tries: Iterable[JudgedSample], tries: int) -> EngineError | None:
         """Generate and judge what is missing of tries 2 to `tries`. Returns the error if generation failed."""
@@ -80,7 +82,7 @@ class LaterTries:
         return None
 
     def _run_round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> EngineError | None:
-        counts = Counts(len(failures), try_number=number, outage_s=self.outage_s)
+        counts = Counts(len(failures), try_number=number, outage_s=self.outage_s, running=self.running)
         counts.follow(self.spending)
         for stored in store.read_judged():
             if stored.sample.key in failures:

@@ -16,6 +16,7 @@ from halo_forge.runs.outputs import Outputs
 from halo_forge.runs.resume import Resumption
 from halo_forge.store import JudgedSample, RunStore, Scope
 from halo_forge.store.record import ModelRecord, RunRecord
+from halo_forge.store.running import UnfinishedAnswers
 from halo_forge.types import Caveat, JSONObject, Prices
 from halo_forge.types.events import Listener, Note
 
@@ -44,7 +45,11 @@ class Session:
         store = self.store
         answers = sum(map(store.has_answer, chain(store.judged_keys, store.waiting_keys)))
         kept = pluralise(answers, "sample is kept", "samples are kept")
-        return f"{kept}, and so are the steps of unfinished episodes" if store.files.steps.exists() else kept
+        if store.files.steps.exists():
+            return f"{kept}, and so are the steps of unfinished episodes"
+        unfinished = len(UnfinishedAnswers.read(store.files.running).kept)
+        also = pluralise(unfinished, "unfinished answer", "unfinished answers")
+        return f"{kept}, and so {'is' if unfinished == 1 else 'are'} {also}" if unfinished else kept
 
 
 @dataclass(frozen=True, slots=True)

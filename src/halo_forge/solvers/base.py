@@ -18,6 +18,7 @@ from halo_forge.store import RunStore
 from halo_forge.types import JSONObject, Prices
 from halo_forge.types.episode import AgentFormat, EpisodeProgress, Step
 from halo_forge.types.overlay import Overlay
+from halo_forge.types.running import RunningAnswers
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +77,7 @@ class SolverSession:
         on_step: is called, from any thread, with each reply within an episode.
         on_episode: is called, from any thread, with the progress of an episode.
         overlay: that of the solver's `AgentSettings`.
+        running: the record of the answers that the engine is writing.
     """
 
     store: RunStore
@@ -87,6 +89,7 @@ class SolverSession:
     on_episode: Callable[[EpisodeProgress], None]
     cancel: threading.Event
     overlay: Overlay | None = None
+    running: RunningAnswers | None = None
 
     def episodes(self, engine: Engine, play: Play, stop: threading.Event | None = None) -> Sampler:
         """The source of samples for a solver that plays episodes. If tokens cost money, the prompt cache is watched."""
@@ -95,7 +98,7 @@ class SolverSession:
         is_new_run = not (self.store.judged_keys or self.store.waiting_keys)
         if self.overlay is not None and self.overlay.tree.files:
             play = SeenFiles(play, self.overlay.tree).play
-        return ParallelEpisodes(engine, play, self.lanes, on_reply, is_new_run=is_new_run, stop=stop)
+        return ParallelEpisodes(engine, play, self.lanes, on_reply, is_new_run, stop, self.running)
 
 
 class Solver(Protocol):

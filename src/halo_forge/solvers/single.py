@@ -25,6 +25,7 @@ from halo_forge.models.registry import EngineRequest, open_engine
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import function_end, prompt_for
 from halo_forge.types import Anomaly, FinishReason, Problem, PromptStyle, Sample
+from halo_forge.types.running import RunningAnswers
 
 
 class SingleTurnSolver:
@@ -40,14 +41,15 @@ class SingleTurnSolver:
         return []
 
     def open(self, model: Engine | Sampler, session: SolverSession) -> AbstractContextManager[Sampler]:
-        return nullcontext(_as_sampler(model))
+        return nullcontext(_as_sampler(model, session.running))
 
 
 class SingleTurn:
     """A `Sampler` that asks an engine once for each sample. Closing it closes the engine."""
 
-    def __init__(self, engine: Engine) -> None:
+    def __init__(self, engine: Engine, running: RunningAnswers | None = None) -> None:
         self.engine = engine
+        self._running = running
         self.on_processors = runs_on_this_cpu(engine)
 
     @property
@@ -64,9 +66,9 @@ class SingleTurn:
         def with_prompts() -> Iterator[Request]:
             for request in requests:
                 problems[request.problem.id] = request.problem
+                written = None if request.cut is None else _as_reply(request.cut)
                 prompt = prompt_for(request.problem, self.engine.settings)
-                if request.cut is not None:
-                    prompt = replace(prompt, written=_as_reply(request.cut))
+                prompt = replace(prompt, written=written, running=self._running)
                 yield Request(prompt, request.first_index, request.count)
 
         for reply in self.engine.reply(with_prompts(), cancel):
@@ -81,9 +83,9 @@ def open_sampler(request: EngineRequest) -> Sampler:
     return _as_sampler(open_engine(request))
 
 
-def _as_sampler(model: Engine | Sampler) -> Sampler:
+def _as_sampler(model: Engine | Sampler, running: RunningAnswers | None = None) -> Sampler:
     """Wrap an engine in `SingleTurn`. A script or a plug-in that already is a `Sampler` is returned unchanged."""
-    return model if isinstance(model, Sampler) else SingleTurn(model)
+    return model if isinstance(model, Sampler) else SingleTurn(model, running)
 
 
 def _as_reply(cut: Sample) -> Reply:
@@ -97,7 +99,7 @@ def _as_reply(cut: Sample) -> Reply:
         reasoning=cut.reasoning,
         model=cut.model,
         latency=cut.latency,
-        anomalies=tuple(one for one in cut.anomalies or () if one is Anomaly.CONTEXT_FULL) or None,
+        anomalies=tuple(one for one in cut.anomalies or () if one in (Anomaly.CONTEXT_FULL, Anomaly.CONTINUED)) or None,
         **cut.usage.fields(),
     )
 

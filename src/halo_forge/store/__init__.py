@@ -6,6 +6,7 @@ For the result ``x.json`` a run keeps these files:
 - ``x.pending.jsonl``: what the result will cover, for readers of an unfinished run. Removed at the end.
 - ``x.generated.jsonl``: generated texts, so that no token is paid for twice. Removed at the end.
 - ``x.steps.jsonl``: the steps of an agent's unfinished episodes, for the same reason. Removed at the end.
+- ``x.running.jsonl``: the answers that the model is still writing, for the same reason. Removed at the end.
 - ``x.cut.jsonl``: the answers that a higher token limit is to finish. Removed at the end.
 - ``x.samples.jsonl``: one line for each judged sample.
 - ``x.shelf.jsonl``: the episodes for prompts that the user has edited since.

@@ -38,6 +38,7 @@ _OWN_SUFFIXES = (  # in the order of the fields of `RunFiles`
     ".cut.jsonl",
     ".spending.jsonl",
     ".shelf.jsonl",
+    ".running.jsonl",
 )
 _READ_ONLY_ERRNOS = (errno.EACCES, errno.EPERM, errno.EROFS)
 _REMEDIES = {errno.ENOSPC: "make room", errno.EDQUOT: "make room", errno.EFBIG: "allow larger files"}
@@ -60,6 +61,7 @@ class RunFiles:
     cut: Path  # the answers that a higher token limit is to finish
     spending: Path
     shelf: Path  # the episodes for prompts that the user has edited since
+    running: Path  # the answers that the model is still writing
 
     @classmethod
     def of(cls, output: Path) -> RunFiles:

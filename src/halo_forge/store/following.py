@@ -13,9 +13,11 @@ from typing import BinaryIO, NamedTuple, TypeVar
 
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import BUFFER_BYTES, JudgedSample, decode_generated, decode_judged
+from halo_forge.store.running import Pace, UnfinishedAnswers, decode_running
 from halo_forge.store.steps import StepLine, decode_step
 from halo_forge.types import Sample, SampleKey
 from halo_forge.types.episode import EpisodeProgress, Step
+from halo_forge.types.running import AnswerSoFar
 
 T = TypeVar("T")
 
@@ -112,6 +114,8 @@ class StoreFollower:
         self._samples = Tail(files.samples)
         self._generated = Tail(files.generated)
         self._steps = Tail(files.steps)
+        self._running = Tail(files.running)
+        self._unfinished = UnfinishedAnswers()
 
     def is_outdated(self) -> bool:
         """Whether samples that were read have been rewritten since."""
@@ -161,6 +165,15 @@ class StoreFollower:
             _, tokens, command = earlier[-1] if earlier else (0, 0, None)
             summary = _StepSummary(offset, tokens + (line.step.n_tokens or 0), line.step.last_command or command)
             self._episodes[key] = [*earlier, summary]
+
+    def read_writing(self) -> tuple[list[AnswerSoFar], Pace | None]:
+        """Read the answers that the model has not finished, and the pace of the session that last wrote on them."""
+        if self._running.was_replaced():
+            self._running, self._unfinished = Tail(self._files.running), UnfinishedAnswers()
+        for _, line in self._running.new_lines(decode_running):
+            self._unfinished.add(line)
+        answers = [answer for key, answer in self._unfinished.answers.items() if self._lacks_answer(key)]
+        return answers, self._unfinished.pace
 
     @property
     def playing(self) -> dict[SampleKey, EpisodeProgress]:

@@ -19,6 +19,7 @@ from halo_forge.host import shell_quote
 from halo_forge.store.files import RunFiles, has_content, store_errors
 from halo_forge.store.lines import Times, decode_line
 from halo_forge.store.record import RunRecord
+from halo_forge.store.running import UnfinishedAnswers
 from halo_forge.types import JSONObject
 
 _MAX_DIFFERENCES_SHOWN = 12
@@ -50,7 +51,8 @@ def files_with_work(files: RunFiles) -> list[Path]:
     """The files that hold a run's work; none if it ended before its first sample, such as on a refused option."""
     texts = (files.samples, files.generated, files.steps, files.cut, files.shelf)
     paths = filter(has_content, (*texts, files.result, files.trackers))
-    return [path for path in paths if path != files.result or not _counts_nothing(path)]
+    running = [files.running] if UnfinishedAnswers.read(files.running).kept else []
+    return [path for path in paths if path != files.result or not _counts_nothing(path)] + running
 
 
 def _counts_nothing(result: Path) -> bool:

@@ -50,6 +50,7 @@ from halo_forge.store.reopening import (
     write_cut,
 )
 from halo_forge.store.resume import OnVerdict, Scope, StoredProgress, requeue_judged, resume, update_waiting
+from halo_forge.store.running import RunningLog, UnfinishedAnswers
 from halo_forge.store.shelf import follow_edits
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
@@ -166,6 +167,7 @@ class RunStore(Closeable):
                 run = with_earlier_times(run, ())
             else:
                 follow_edits(files, RunRecord.of(requested).problems, locks)
+                run = _with_time_of_stopped_answers(run, files)
 
             if continues is not None and any(stored_samples(files, continues)):
                 disk.back_up(files, [files.result], copied=[files.samples])  # before `rejudge` moves the samples away
@@ -368,6 +370,7 @@ class RunStore(Closeable):
             self._samples.close()
             self._generated.close()
             StepLog(self.files.steps, self.has_answer).close()  # a killed session has left them
+            RunningLog(self.files.running, self.has_answer).close()
             write_cut(self.files, {key: sample for key, sample in self.cut.items() if not self.has_answer(key)})
             if self.waiting_keys or not self.files.generated.exists():
                 return
@@ -389,12 +392,23 @@ class RunStore(Closeable):
 
 
 def has_texts(files: RunFiles) -> bool:
-    return any(map(disk.has_content, (files.samples, files.generated, files.steps, files.cut, files.shelf)))
+    texts = (files.samples, files.generated, files.steps, files.cut, files.shelf)
+    return any(map(disk.has_content, texts)) or bool(UnfinishedAnswers.read(files.running).kept)
+
+
+def _with_time_of_stopped_answers(run: RunRecord, files: RunFiles) -> RunRecord:
+    """`run` with the time of the session that kept them. It would otherwise end with that session's last sample."""
+    unfinished, known = UnfinishedAnswers.read(files.running), earlier_times(run)
+    is_later_try = not run.problems.hashes  # its identity never changes
+    if is_later_try or not unfinished.kept or unfinished.pace is None or unfinished.pace.times in known:
+        return run
+    return with_earlier_times(run, [*known, unfinished.pace.times])
 
 
 def back_up_run(files: RunFiles) -> None:
     """Move the files of a run away, so that a new one can start."""
     # The identity stays in place until it is replaced, so that samples are never stored with another identity.
     # The trackers file is moved first, so that no tracker ever receives another run's samples.
-    others = (files.cut, files.shelf, files.spending, files.hardware, files.result, files.problems, files.pending)
-    disk.back_up(files, [files.trackers, files.tries, files.samples, files.generated, files.steps, *others])
+    texts = (files.samples, files.generated, files.steps, files.running, files.cut, files.shelf)
+    others = (files.spending, files.hardware, files.result, files.problems, files.pending)
+    disk.back_up(files, [files.trackers, files.tries, *texts, *others])

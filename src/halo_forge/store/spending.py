@@ -5,8 +5,8 @@ A request gets a line with an estimate when it starts, and a line that replaces 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import asdict, dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 
 from halo_forge.store import files as disk
@@ -92,6 +92,16 @@ class SpendingLog:
             self._exists = True
         if self._exists:
             self._appender.append(self._encode(charge))
+
+    def correct_estimates(self, tokens: Mapping[str, int]) -> float:
+        """Give the estimated requests with these ids their generated tokens. Returns how much less they cost."""
+        saved = 0.0
+        for line in list(_last_lines(self._files)):
+            if line.estimated and line.request is not None and line.request in tokens:
+                usage = replace(line.usage, completion=tokens[line.request], listed=None)
+                self.add(Charge(line.request, usage, is_estimate=True))
+                saved += (_cost(line, self._prices) or 0.0) - ((self._prices or ONLY_STATED_COSTS).cost(usage) or 0.0)
+        return saved
 
     def close(self) -> None:
         self._is_closed = True

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from halo_forge.types import Estimate, Outcome
 from halo_forge.types.episode import Ending, EpisodeProgress
 from halo_forge.types.plan import DryRun
+from halo_forge.types.running import AnswerProgress
 
 if TYPE_CHECKING:
     from halo_forge.results.schema import Result
@@ -132,6 +133,8 @@ class Progress:
         spent, projected_cost: the US dollars that the run has spent at a server, and an estimate for its end.
         spent_estimated: the part of `spent` for requests without counts.
         is_slowed_by_limit: whether requests wait because of the spending limit.
+        elapsed_s: since this step started.
+        running: the answers that the model is writing, or an agent's replies.
     """
 
     total: int
@@ -152,6 +155,8 @@ class Progress:
     projected_cost: float | None = None
     spent_estimated: float = 0.0
     is_slowed_by_limit: bool = False
+    elapsed_s: float | None = None
+    running: tuple[AnswerProgress, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

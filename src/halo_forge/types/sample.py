@@ -55,7 +55,7 @@ class FinishReason(StrEnum):
 
 
 class Anomaly(StrEnum):
-    """A way in which a server's answer is not what was asked for. The answer is still judged."""
+    """A way in which an answer is not what was asked for. The answer is still judged."""
 
     OTHER_MODEL = "other_model"  # clearly not the model that was named
     PROMPT_CUT = "prompt_cut"  # the server dropped a part of the prompt to fit its context
@@ -64,6 +64,7 @@ class Anomaly(StrEnum):
     THOUGHT_ANYWAY = "thought_anyway"  # the model thought although thinking was switched off
     TOKENS_ESTIMATED = "tokens_estimated"  # the stream was closed before the server had sent its token counts
     REDRAWN = "redrawn"  # an earlier answer for this sample broke off
+    CONTINUED = "continued"  # the run was stopped during this answer, and a later session has finished it
 
 
 @loads_older_pickles

@@ -16,6 +16,7 @@ from halo_forge.report.progress import Display, progress_line, render
 from halo_forge.runs.counts import Counts
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.types.events import Counted, Done, Note, Waiting
+from halo_forge.types.running import AnswerSoFar, RunningAnswer, RunningAnswers
 from support.patience import SOON_S
 
 PROBLEMS = ("add", "two_sum", "a_problem_with_a_name_that_is_far_too_long_to_be_shown")
@@ -47,6 +48,45 @@ def test_then_judging_sets_it_by_its_pace_since() -> None:
     counts.judged_now, counts.judged_at_last_sample = 40, 10
     counts.last_sample_at = time.monotonic() - 30.0
     assert counts.seconds_left == pytest.approx(60.0, rel=0.01)
+
+
+def with_running(counts: Counts, *lengths: int) -> Counts:
+    counts.running = RunningAnswers()
+    for index, tokens in enumerate(lengths):
+        answer = RunningAnswer(counts.running, AnswerSoFar("slow", index))
+        answer.counted_tokens = tokens
+        answer.add("", "so we must check\neach \x1b[2Jcase " * 20)
+    return counts
+
+
+def test_running_answers_count_in_the_speed_and_in_the_time_left() -> None:
+    counts = with_running(after(100.0, Counts(total=6, to_generate=6), 4, 4), 4, 956)
+    assert counts.tokens_per_second == pytest.approx(10.0, rel=0.01)
+    assert counts.seconds_left == pytest.approx((6 + 956) / 10.0, rel=0.01)
+
+
+def test_a_few_short_answers_give_no_time_left() -> None:
+    assert with_running(after(100.0, Counts(total=8, to_generate=8), 2, 2), *[500] * 6).seconds_left is None
+
+
+@pytest.mark.parametrize("width", [30, 80])
+def test_the_view_lists_the_running_answers(width: int) -> None:
+    counts = with_running(after(65.0, Counts(total=30, to_generate=30), 0, 0), *range(1200, 1230))
+    lines = drawn(counts, width)
+    assert max(map(len, lines)) <= width
+    assert len(lines) <= 24
+    assert width < 80 or "slow #29  1229 tokens  thinking" in lines[-2]
+    assert "30 running (30 thinking), 36,435 tokens so far · 1:05 elapsed" in progress_line(counts.progress())
+
+
+def test_a_night_gives_a_log_few_lines(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock, file = SimpleNamespace(now=0.0), io.StringIO()
+    monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    event = Counts(total=1, to_generate=1).progress()
+    with Display(Console(file=file)) as display:
+        for clock.now in range(0, 10 * 3600, 5):
+            display(event)
+    assert 100 < len(file.getvalue().splitlines()) < 200
 
 
 def test_a_run_that_only_judges() -> None:
@@ -99,7 +139,7 @@ def test_the_standing_is_of_all_sessions(before: int) -> None:
 def test_nothing_is_known_yet() -> None:
     counts = Counts(total=10, to_generate=10)
     assert counts.interim_results().pass_at_1.value is None
-    assert progress_line(counts.progress()) == "generated 0/10, judged 0/10"
+    assert progress_line(counts.progress()) == "generated 0/10, judged 0/10 · 0:00 elapsed"
     assert [line.split()[0] for line in drawn(counts, 80)] == ["generated", "judged"]
 
 

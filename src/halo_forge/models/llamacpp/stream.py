@@ -16,6 +16,7 @@ from halo_forge.models.remote.token_counts import read_timings
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL, CallReader
 from halo_forge.models.wire.chat import REASONING_CONTENT, EchoReader
 from halo_forge.types import FinishReason, PromptStyle, thinking
+from halo_forge.types.running import RunningAnswer
 from halo_forge.types.usage import Usage
 
 _CONTEXT_OVERFLOW_ERROR = "exceed_context_size_error"
@@ -46,6 +47,7 @@ class Stream:
     missing: int = field(init=False)
     _rule: EndRule = field(init=False)
     _pieces: list[list[str]] = field(init=False)
+    _running: list[RunningAnswer] = field(init=False)
     _last_end: tuple[int, FinishReason] = (0, FinishReason.UNKNOWN)  # (index, reason); its usage comes next
     _calls: CallReader = field(default_factory=CallReader)  # a request with tools is for one sample
     _echo: EchoReader = field(default_factory=EchoReader)
@@ -58,6 +60,12 @@ class Stream:
         if (written := self.request.prompt.written) is not None:
             self._pieces[0].append(written.text)
             self._rule.watch.add(written.text)
+
+        prompt = self.request.prompt
+        held_back = token_healing.removed_whitespace(self.unhealed or prompt, prompt)
+        self._running = [
+            RunningAnswer(prompt.running, prompt.answer_so_far(at), held_back) for at in self.request.indices
+        ]
 
     def receive(self, chunk: dict[str, Any]) -> None:
         if not self.missing:
@@ -80,6 +88,10 @@ class Stream:
                 counts = read_timings(self._timings)
                 self._finish(offset, end.reason, Usage(counts.prompt, counts.completion), end.text)
                 return
+            if text or thought:
+                running = self._running[offset]
+                running.counted_tokens = self._timings.get("predicted_n") if self.request.count == 1 else None
+                running.add(pieces[-1] if text else "", thought or "")
             if reason := choice.get("finish_reason"):
                 self._last_end = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
         if usage := chunk.get("usage"):
@@ -158,7 +170,7 @@ class Stream:
         echo = self._echo.finish(text="", thinking="")
         reasoning = echo.get(REASONING_CONTENT) or None  # with tools, llama.cpp takes it out of the text
         if prompt.written is not None:
-            usage = _whole_usage(prompt.written, pieces, usage.completion or 0)
+            usage = _whole_usage(prompt.written, pieces, usage)
             reason = FinishReason.LENGTH if reason is FinishReason.CONTEXT else reason
         elif reasoning is None:
             usage = replace(usage, thinking=prompting.think_tokens(pieces, usage.completion or 0))
@@ -182,13 +194,13 @@ class Stream:
         self.deliver(token_healing.restore_reply(reply, self.unhealed or prompt, prompt))
 
 
-def _whole_usage(written: Reply, pieces: list[str], new_tokens: int) -> Usage:
+def _whole_usage(written: Reply, pieces: list[str], rest: Usage) -> Usage:
     """The counts of a continued answer, whose first piece is the text of `written`."""
-    earlier_tokens, thought = written.n_tokens or 0, written.think_tokens
+    earlier_tokens, thought, new_tokens = written.n_tokens or 0, written.think_tokens, rest.completion or 0
     if thinking.has_unfinished_thinking(written.text):
         thinking_pieces = prompting.think_tokens(pieces, new_tokens + 1)
         thought = None if thinking_pieces is None else earlier_tokens + thinking_pieces - 1
-    return Usage(written.prompt_tokens, earlier_tokens + new_tokens, thought)
+    return Usage(prompting.tokens_before(written, rest.prompt), earlier_tokens + new_tokens, thought)
 
 
 def _is_caused_by_model_text(message: str, prompt: Prompt) -> bool:

@@ -48,13 +48,9 @@ class PartialAnswer:
 
     def add(self, message: dict[str, Any]) -> None:
         """Add a message or a delta in the format of OpenAI's chat completions."""
-        thoughts, text = _split_content(message.get("content") or message.get("text") or message.get("refusal"))
-        for name in _REASONING_FIELDS:
-            if not thoughts and name in message:
-                thoughts = "".join(_split_content(message[name]))
         self.calls.add(message)
         self.chat_echo.add(message)
-        self.add_text(thoughts, text)
+        self.add_text(*thought_and_text(message))
 
     def add_text(self, thoughts: str, text: str) -> None:
         self.text.append(text)
@@ -190,6 +186,21 @@ def delta_of(event: JSONObject) -> JSONObject:
     if choice.get("finish_reason"):  # a finished stream is read to its end
         return {}
     return {"text": choice["text"]} if choice.get("text") else as_object(choice.get("delta"))
+
+
+def thought_and_text(message: JSONObject) -> tuple[str, str]:
+    """Those of a message or a delta in the format of OpenAI's chat completions."""
+    thoughts, text = _split_content(message.get("content") or message.get("text") or message.get("refusal"))
+    for name in _REASONING_FIELDS:
+        if not thoughts and name in message:
+            thoughts = "".join(_split_content(message[name]))
+    return thoughts, text
+
+
+def choice_index(event: JSONObject) -> int:
+    """Which of a request's answers the `delta_of` an event belongs to."""
+    choices = event.get("choices")
+    return (count_in(as_object(choices[0]), "index") or 0) if isinstance(choices, list) and choices else 0
 
 
 def _split_content(content: object) -> tuple[str, str]:

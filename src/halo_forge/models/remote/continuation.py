@@ -3,6 +3,9 @@
 A completion is continued by a longer prompt, and a chat by a last message of the assistant (a prefill). Many servers
 ignore a prefill and answer anew, or close its thinking, and none says so. `is_possible` therefore tests the server.
 
+An answer that a stop has interrupted (`Anomaly.CONTINUED`) is never returned as it is. It is drawn again if the server
+does not continue it.
+
 An answer that only our own choice of request has cut is finished at once, or gets no verdict.
 """
 
@@ -138,15 +141,23 @@ class Continuation:
         if self._trims:  # the model writes that white space again
             thought, said = (thought, said.rstrip()) if said else (thought.rstrip(), "")
 
-        prefilled = self._prefilled(replace(prompt, written=written), thought, said, is_thinking=is_thinking)
+        if _was_stopped(written) and written.prompt_tokens is None:  # a server counts at the end of its stream
+            counted = await requester.ask_once(prompt, requester.format.min_token_limit)
+            written = replace(written, prompt_tokens=None if counted is None else counted.usage.prompt)
+
+        start = replace(written, text=said, reasoning=thought)
+        prefilled = self._prefilled(replace(prompt, written=start), thought, said, is_thinking=is_thinking)
         (draft,) = await requester.answer(Request(prefilled, written.index), budget)
         rest = draft.reply
         if rest.error is not None:
             return draft
         if rest.finish_reason is FinishReason.CONTEXT:
-            return Draft(replace(written, style=rest.style, anomalies=(Anomaly.CONTEXT_FULL,)))
+            text = written.text if opening is None else opening.restored(written.text, FinishReason.LENGTH)
+            return Draft(replace(written, text=text, style=rest.style, anomalies=(Anomaly.CONTEXT_FULL,)))
         if rest.refusal is not None or not _has_read(written, rest):
             return None
+        if _was_stopped(written):
+            written = _recounted(written, rest)
 
         if is_thinking and (rest.reasoning or rest.think_tokens):  # the server has got a parser since
             thought, said = said.removeprefix(_OPEN_THINKING), ""
@@ -183,6 +194,10 @@ class Continuation:
 
     async def _not_continued(self, prompt: Prompt, written: Reply, budget: Budget) -> Draft:
         """Draw a stored answer again if it is greedy, or if the many draws that fairness may take cost nothing."""
+        if _was_stopped(written):
+            budget.has_broken_off |= not self._requester.settings.of(prompt).is_greedy
+            return (await self._requester.answer(Request(prompt, written.index), budget))[0]
+
         is_own_server = self._requester.format.model.kind.overflow is Overflow.LOWERS_LIMIT
         if is_own_server and Anomaly.CONTEXT_FULL in (written.anomalies or ()):
             return await self._drawn_again(prompt, written, Budget(_FREE_DRAWS, "none was as long as the cut one"))
@@ -218,6 +233,21 @@ def _parts(answer: Reply | Choice) -> tuple[str, str]:
     if has_only_thought and answer.usage.thinking:  # without a count, it came as text
         return answer.text.removeprefix(_OPEN_THINKING), ""
     return answer.reasoning or "", answer.text
+
+
+def _was_stopped(written: Reply) -> bool:
+    return Anomaly.CONTINUED in (written.anomalies or ())
+
+
+def _recounted(stopped: Reply, rest: Reply) -> Reply:
+    """A stopped answer with the server's count, and no longer with that of its stream's events."""
+    is_estimated = Anomaly.TOKENS_ESTIMATED in (rest.anomalies or ())
+    if stopped.prompt_tokens is None or rest.prompt_tokens is None or is_estimated:
+        return stopped
+    tokens, thought = rest.prompt_tokens - stopped.prompt_tokens, stopped.think_tokens
+    if thought:
+        thought = tokens if thought == stopped.n_tokens else min(thought, tokens)
+    return replace(stopped, n_tokens=tokens, think_tokens=thought)
 
 
 def _has_limit_made_no_difference(first: Draft, second: Draft) -> bool:

@@ -15,7 +15,7 @@ from functools import partial
 from halo_forge.errors import ModelError
 from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import QUESTION, ChatTemplate, thinking_in_effect
+from halo_forge.models.chat_template import QUESTION, TODAY, ChatTemplate, prints_date, thinking_in_effect
 from halo_forge.models.gguf import read_header
 from halo_forge.models.messages import Message, Prompt, Request, as_object
 from halo_forge.models.prompt_style import (
@@ -86,7 +86,8 @@ async def _llama_server_prompts(
     if prompt is not None:
         template.warn_of_difference(f"the server at {client.base}", reference, prompt)
     model = replace(model, template_defaults=defaults)
-    return replace(model, opening_mark=await _opening_mark(client, model, settings)), replace(choice, thinking=thinking)
+    choice = replace(choice, thinking=thinking, date=TODAY if prints_date(template.source) else None)
+    return replace(model, opening_mark=await _opening_mark(client, model, settings)), choice
 
 
 async def _opening_mark(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> str | None:
@@ -133,7 +134,9 @@ async def _ollama_choice(client: ServerClient, model: ServedModel, settings: Sam
     # Ollama enables thinking for every model that supports it, whatever the default of the model's template is.
     thinks_by_default = True if "thinking" in capabilities and settings.reasoning_effort is None else None
     thinking = thinks_by_default if settings.thinking is None else settings.thinking
-    return replace(choice, thinking=thinking if choice.style is PromptStyle.CHAT else None)
+    if choice.style is not PromptStyle.CHAT:
+        return replace(choice, thinking=None)
+    return replace(choice, thinking=thinking, date=TODAY if prints_date(template) else None)
 
 
 async def _vllm_choice(client: ServerClient, model: ServedModel) -> PromptChoice:

@@ -23,12 +23,15 @@ from halo_forge.models.remote.api_readers import (
     REPETITION,
     PartialAnswer,
     PartialReply,
+    choice_index,
     delta_of,
     finish_message,
     read_event,
+    thought_and_text,
 )
 from halo_forge.models.remote.failures import AnswerFailed, BrokenStream, EmptyAnswer, one_line, reports_server_fault
 from halo_forge.models.remote.plain_events import PlainEvent
+from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.remote.token_counts import read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
@@ -127,6 +130,7 @@ class ReplyReader:
     has_tools: bool = False
     context: int | None = None
     ends_here: Callable[[PartialAnswer], FinishReason | None] | None = None  # a reason closes the stream
+    report: StreamReport | None = None
     _early_end: FinishReason | None = None
     _received: PartialReply = field(default_factory=PartialReply)
     _deltas: PartialAnswer = field(default_factory=PartialAnswer)  # the deltas so far, for `ends_here`
@@ -153,11 +157,19 @@ class ReplyReader:
         return replace(usage, completion=max(len(parts), sum(map(len, parts)) // _BYTES_PER_PAID_TOKEN))
 
     def feed(self, event: JSONObject) -> None:
-        if self.ends_here is not None and (delta := delta_of(event)):
+        delta = delta_of(event)
+        if delta and self.ends_here is not None:
             self._deltas.add(delta)
             self._timings = event.get("timings")
             self._early_end = self.ends_here(self._deltas)
         read_event(self._received, event, self.max_tokens)
+
+        if delta and self.report is not None:
+            offset = choice_index(event) if self.count > 1 else 0
+            if (answer := self._received.answers.get(offset)) and answer.text:
+                self.report.add(offset, answer.reasoning[-1], answer.text[-1], answer.token_ids)
+            else:  # an API whose events are read at the end
+                self.report.add(offset, *thought_and_text(delta), None)
 
     def feed_plain(self, event: PlainEvent) -> None:
         if self.has_tools:  # the thinking goes back in the fields in which it came
@@ -171,6 +183,8 @@ class ReplyReader:
         answer.add_text(thought, text)
         if choice.token_ids is not None:
             answer.add_token_ids(choice.token_ids)
+        if self.report is not None:
+            self.report.add(0, thought, text, answer.token_ids)
         if self.ends_here is not None:
             self._deltas.add_text(thought, text)
             self._timings = event.timings

@@ -271,8 +271,9 @@ class Requester:
             attempts.limit = RequestLimit(self.limits, self._sender(fmt), request, attempts.test)
         limit = attempts.limit
 
+        held_back = token_healing.removed_whitespace(attempts.request.prompt, request.prompt)
         try:
-            choices = await limit.sender.send(request, await limit.choose())
+            choices = await limit.sender.send(request, await limit.choose(), held_back)
         except (RequestRejected, TransientError) as failure:
             attempts.budget.attempts -= failure.is_paid
             attempts.budget.last_failure = failure.message
@@ -389,9 +390,8 @@ class Requester:
         return refusal
 
     def _sender(self, fmt: RequestFormat) -> Sender:
-        return Sender(
-            self._client, self.settings, fmt, self._early_stop, self.limits, self._spending, self._cache_marks
-        )
+        shared = self._early_stop, self.limits, self._spending, self._cache_marks, self.opened_thinking
+        return Sender(self._client, self.settings, fmt, *shared)
 
     def _refusal_test(self, request: Request) -> RefusalTest:
         return RefusalTest(partial(self._passes_control, request), self._chance_statuses)

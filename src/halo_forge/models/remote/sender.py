@@ -16,9 +16,11 @@ from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
 from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_server_error, may_be_billed
 from halo_forge.models.remote.http import Backoff, Reader, ServerClient
 from halo_forge.models.remote.listed_prices import with_listed_cost
+from halo_forge.models.remote.opened_thinking import OpenedThinking
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.reply import Choice, ReplyReader, StartReader
 from halo_forge.models.remote.request_format import RequestFormat, request_body
+from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_kinds import OLLAMA, Api
 from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.spending import Booking, Spending
@@ -61,13 +63,22 @@ class Sender:
     limits: ServerLimits
     spending: Spending
     cache_marks: CacheMarks
+    opened_thinking: OpenedThinking
 
-    async def send(self, request: Request, max_tokens: int | None, *, is_test: bool = False) -> list[Choice]:
-        """Make one attempt. Raises `RequestRejected` or `TransientError`."""
+    async def send(
+        self, request: Request, max_tokens: int | None, held_back: str = "", *, is_test: bool = False
+    ) -> list[Choice]:
+        """Make one attempt. Raises `RequestRejected` or `TransientError`.
+
+        `held_back` is the white space that token healing took off the prompt.
+        """
 
         async def post(body: JSONObject) -> list[Choice]:
-            booking = self._booking(request, max_tokens)
-            choices = await self._post(request, body, self._reader(request, max_tokens), booking)
+            booking, reader = self._booking(request, max_tokens), self._reader(request, max_tokens)
+            if request.prompt.running is not None and not is_test:
+                opening = self.opened_thinking.known if self.fmt.style is PromptStyle.CHAT else None
+                reader.report = StreamReport(request, booking.id, opening.marks.opening if opening else "", held_back)
+            choices = await self._post(request, body, reader, booking)
             seconds = round(booking.seconds, 4)
             is_short = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
             if (tokens := choices[0].usage.completion) and not (is_test or is_short):

@@ -2,7 +2,8 @@
 
 It first gets an `EngineRequest`, and answers with the engine's description, placement and capabilities. Each `START`
 then calls `Engine.reply`. The replica asks for the `NEXT` request whenever its engine has room, so work never waits at
-a busy one. It sends each `Reply`, and then `END` or an error. A warning is a log record, and may come at any time.
+a busy one. It sends each `Reply`, and then `END` or an error. A warning is a log record, and may come at any time. So
+may the `Changes` of its running answers.
 """
 
 from __future__ import annotations
@@ -15,25 +16,28 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import cast
 
 from halo_forge._util.remote import ParentConnection, to_picklable_error
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.threads import periodically, start_daemon
 from halo_forge.errors import EngineError, HaloForgeError, first_line
 from halo_forge.models.base import capabilities
 from halo_forge.models.local import LocalEngine
 from halo_forge.models.messages import NOTHING_YET, Request
 from halo_forge.models.registry import open_engine
+from halo_forge.types.running import RunningAnswers
 
 START, STOP, EXIT = "start", "stop", "exit"  # from the parent, which answers `NEXT` with a request or ``None``
 NEXT, END = "next", "end"
+_REPORT_EVERY_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
 class _Call:
     requests: queue.SimpleQueue[Request | None] = field(default_factory=queue.SimpleQueue)
     cancel: threading.Event = field(default_factory=threading.Event)
+    running: RunningAnswers = field(default_factory=RunningAnswers)
 
     def stop(self) -> None:
         self.cancel.set()
@@ -55,16 +59,31 @@ class _Parent(ParentConnection):
             self.send((engine.info, placement, capabilities(engine)))
             for call in iter(calls.get, None):
                 try:
-                    for reply in engine.reply(self._requests(call), call.cancel):
-                        self.send(reply)
+                    self._answer(engine, call)
                     self.send(END)
                 except HaloForgeError as error:
                     self.send(to_picklable_error(error))
 
+    def _answer(self, engine: LocalEngine, call: _Call) -> None:
+        in_order = threading.Lock()  # no answer may grow after its reply
+
+        def report() -> None:
+            with in_order:
+                if (changes := call.running.changes()).grown:
+                    self.send(changes)
+
+        with periodically(_REPORT_EVERY_S, report):
+            for reply in engine.reply(self._requests(call), call.cancel):
+                with in_order:
+                    call.running.end(reply.key)
+                    self.send(reply)
+        report()
+
     def _requests(self, call: _Call) -> Iterator[Request]:
         self.send(NEXT)
         for request in iter(call.requests.get, None):
-            yield request if request.count else NOTHING_YET  # engines know it by its identity
+            reporting = replace(request, prompt=replace(request.prompt, running=call.running))
+            yield reporting if request.count else NOTHING_YET  # engines know it by its identity
             self.send(NEXT)
 
     def _receive_all(self, call: _Call, calls: queue.SimpleQueue[_Call | None]) -> None:

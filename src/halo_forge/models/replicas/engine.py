@@ -33,6 +33,7 @@ from halo_forge.models.request_pool import POLL_S
 from halo_forge.models.sizing import this_machine
 from halo_forge.models.vllm.process import EXIT_GRACE_S
 from halo_forge.sandbox.cgroups import free_memory
+from halo_forge.types.running import Changes, RunningAnswers
 
 if TYPE_CHECKING:
     from halo_forge.models.registry import EngineRequest
@@ -166,6 +167,7 @@ class _Replica:
         self._in_use = threading.RLock()  # a stopped call may still be reading its last messages
         self._sending = threading.Lock()
         self._is_awaited = False
+        self._running: RunningAnswers | None = None  # that of the latest request
 
         self._log = tempfile.TemporaryFile()  # noqa: SIM115, closed in `close`
         self._child, self._connection = start_connected(child.__name__, env=environment, stderr=self._log)
@@ -193,13 +195,20 @@ class _Replica:
         try:
             while (message := self._receive(cancel)) != child.END:
                 if message == child.NEXT:
-                    self.send(next(requests, None))
+                    self.send(self._for_child(next(requests, None)))
                 else:
                     yield message
         except Cancelled:
             self.send(child.STOP)
             while self._receive(threading.Event()) != child.END:  # the next call must not get these replies
                 pass
+
+    def _for_child(self, request: Request | None) -> Request | None:
+        """A request without its record, to which the child reports by messages."""
+        if request is None or request.prompt.running is None:
+            return request
+        self._running = request.prompt.running
+        return replace(request, prompt=replace(request.prompt, running=None))
 
     def send(self, message: object) -> None:
         with self._sending, suppress(OSError):  # `_receive` reports that the process has ended
@@ -216,9 +225,12 @@ class _Replica:
                 message = self._connection.recv()
                 if isinstance(message, HaloForgeError):
                     raise message
-                if not isinstance(message, logging.LogRecord):
+                if isinstance(message, logging.LogRecord):
+                    _log.warning("%s: %s", self.name, message.msg)
+                elif not isinstance(message, Changes):
                     return message
-                _log.warning("%s: %s", self.name, message.msg)
+                elif self._running is not None:
+                    self._running.apply(message.grown)
         except (EOFError, OSError):
             ending = f"ended with status {self._child.process.wait()}"
             if self.is_open and (tail := log_tail(self._log.fileno())):

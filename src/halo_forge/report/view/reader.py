@@ -26,7 +26,7 @@ from halo_forge.results.find import load_results
 from halo_forge.results.other_tools.harbor import stored_at
 from halo_forge.results.schema import Result, RunState
 from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, stamp_of, state_of
-from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
+from halo_forge.results.unjudged import UnjudgedEpisode, Writing, read_unjudged, read_writing
 from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.following import StoreFollower, Tail, line_at
 from halo_forge.store.lines import decode_as, decode_judged
@@ -70,8 +70,10 @@ class RunReader:
         return self._current_state(), [stamp_of(path) for path in (self._file, files.pending, files.problems, *samples)]
 
     def steps_version(self) -> object:
-        """A value that changes with each new step of an episode. No file content is read."""
-        return stamp_of(self._files.steps), stamp_of(self._files.generated)
+        """A value that changes with each new step of an episode, and as answers grow. No file content is read."""
+        files = self._files
+        running = [files.running, *sorted(files.tries.glob("*.running.jsonl"))]
+        return [stamp_of(path) for path in (files.steps, files.generated, *running)]
 
     def _current_state(self) -> RunState | None:
         return None if files_of_run(self.path) is None else state_of(self._files)
@@ -187,6 +189,9 @@ class RunReader:
                 slim = None if full is None else replace(full, sample=_without_texts(full.sample))
                 self._unjudged[key] = current, slim
         return tuple(episode for _, episode in self._unjudged.values() if episode is not None)
+
+    def writing(self) -> Writing:
+        return read_writing((try_.store for try_ in self._tries), self._state)
 
     def _read_unjudged(self, key: SampleKey) -> UnjudgedEpisode | None:
         if self._state is None:

@@ -25,6 +25,7 @@ from halo_forge.report.ranking_text import shows_differences
 from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
 from halo_forge.report.view.reader import RunReader
 from halo_forge.report.view.search import SearchTerm
+from halo_forge.report.view.writing import writing_content
 from halo_forge.results.companion_files import ResultEvidence, files_of_result, joined_id
 from halo_forge.results.other_tools.harbor import join_jobs, stored_at
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
@@ -149,7 +150,9 @@ class Selection:
             # Use the faster of the last two calls, because the first call also imports scipy.
             previous_s, self._page_cpu_s = self._page_cpu_s, time.thread_time() - started
             pause = _PAUSE_FACTOR * min(previous_s, self._page_cpu_s)
-            return {"results": version, "interval": INTERVAL_S, "pause": pause, "patience": _PAUSE_FACTOR}
+            timing = {"interval": INTERVAL_S, "pause": pause, "patience": _PAUSE_FACTOR}
+            is_unfinished = any(reader.result().unfinished for reader in self.readers)
+            return {"results": version, "isUnfinished": is_unfinished, **timing}
 
         has_list = not self._catalogue.is_one_run
         return to_served_html(compared, evidences, polling, has_list=has_list, baseline=self._baseline(compared))
@@ -168,7 +171,7 @@ class Selection:
         return Baseline(compared.baseline, baseline_start < min(other_starts), links)
 
     def changes(self, seen: str | None) -> JSONObject:
-        """Answer a poll with the runs' version. If that differs from `seen`, add the episodes without a verdict."""
+        """Answer a poll with the runs' version. If that differs from `seen`, add the work that has no verdict."""
         started = time.thread_time()
         results = self._results_version()
         version = _digest([results, *(reader.steps_version() for reader in self.readers)])
@@ -177,6 +180,7 @@ class Selection:
             self._update()
             parts = self._evidences(lambda reader: ResultEvidence(unjudged=reader.unjudged()))
             response["unjudged"] = unjudged_rows(parts)
+            response["writing"] = writing_content([(reader.result().name, reader.writing()) for reader in self.readers])
         return {**response, "pause": _pause_after(time.thread_time() - started)}
 
     def problem(self, shown_id: str) -> JSONObject:

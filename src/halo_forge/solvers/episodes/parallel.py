@@ -22,6 +22,7 @@ from halo_forge.models.request_pool import POLL_S, start_thread
 from halo_forge.solvers.episodes.request_queue import RequestQueue
 from halo_forge.solvers.episodes.watching import FIRST_EPISODES, stop_if_all_refused
 from halo_forge.types import Problem, Sample
+from halo_forge.types.running import RunningAnswers
 
 Ask = Callable[[Request], Reply]
 Play = Callable[[Ask, Problem, int, int], Sample]
@@ -46,6 +47,7 @@ class ParallelEpisodes:
     on_reply: Callable[[Reply], None]
     is_new_run: bool
     stop: threading.Event | None = None
+    running: RunningAnswers | None = None
 
     @property
     def info(self) -> ModelInfo:
@@ -62,7 +64,7 @@ class ParallelEpisodes:
         self, requests: Iterator[GenerationRequest], cancel: threading.Event
     ) -> Generator[Sample, None, None]:
         stop = self.stop or threading.Event()
-        request_queue = RequestQueue(self.engine, stop, self.on_reply)
+        request_queue = RequestQueue(self.engine, stop, self.on_reply, self.running)
         requests_lock = threading.Lock()
         results: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
 

@@ -17,15 +17,23 @@ from halo_forge.models.base import Engine, capabilities
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.models.request_pool import POLL_S
 from halo_forge.types import SampleKey
+from halo_forge.types.running import RunningAnswers
 
 
 class RequestQueue:
     """One thread runs `serve`, and any others call `ask`. The serving thread calls `on_reply` with every reply."""
 
-    def __init__(self, engine: Engine, stop: threading.Event, on_reply: Callable[[Reply], None]) -> None:
+    def __init__(
+        self,
+        engine: Engine,
+        stop: threading.Event,
+        on_reply: Callable[[Reply], None],
+        running: RunningAnswers | None = None,
+    ) -> None:
         self._engine = engine
         self._stop = stop
         self._on_reply = on_reply
+        self._running = running
         self._requests: queue.SimpleQueue[Request] = queue.SimpleQueue()
         self._reply_queues: dict[SampleKey, queue.SimpleQueue[Reply]] = {}  # one for each open request
         self._lock = threading.Lock()
@@ -39,7 +47,7 @@ class RequestQueue:
         with self._lock:
             unique_id = self._unused_id(prompt.id, request.first_index)
             self._reply_queues[unique_id, request.first_index] = reply_queue
-        self._requests.put(replace(request, prompt=replace(prompt, id=unique_id)))
+        self._requests.put(replace(request, prompt=replace(prompt, id=unique_id, running=self._running)))
         while not self._stop.is_set():
             if self._ended_by is not None and reply_queue.empty():
                 raise self._ended_by
@@ -66,6 +74,8 @@ class RequestQueue:
             answered_count = 0
             for reply in self._engine.reply(self._queued_requests(first), self._stop):
                 answered_count += 1
+                if self._running is not None:
+                    self._running.end(reply.key)
                 self._on_reply(reply)
                 with self._lock:
                     self._reply_queues.pop(reply.key).put(reply)

@@ -20,11 +20,13 @@ import halo_forge as hf
 from halo_forge.errors import ResultFileError
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.report.view.site import Site
-from halo_forge.store import RunStore
+from halo_forge.store import RunStore, Times
 from halo_forge.store.pending import PendingResult, ProblemFacts
+from halo_forge.store.running import Pace, RunningLog
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Language, Problem
 from halo_forge.types.episode import Call, Step
+from halo_forge.types.running import AnswerSoFar, RunningAnswer, RunningAnswers
 from support.raft_summaries import summary
 from support.storing import files_in, judge, sample
 from support.viewing import viewing
@@ -173,6 +175,23 @@ def test_steps_verdicts_and_the_end_of_the_process_are_changes(tmp_path: Path) -
         assert data(server.url, "page", run="x.json")["problems"][0]["outcomes"] == ["A"]
         store.close()
         assert data(server.url, "changes", run="x.json")["unjudged"][0]["letter"] == "S"
+
+
+def test_an_answer_is_shown_as_it_grows(tmp_path: Path) -> None:
+    facts = (ProblemFacts.of(Problem("p", "Do it.", Language.PYTHON)),)
+    record = RunningAnswers()
+    answer = RunningAnswer(record, AnswerSoFar("p", 0))
+    with RunStore.open(tmp_path / "x.json", {"model": {"name": "m"}}) as store, viewing(tmp_path) as server:
+        store.write_pending(PendingResult({"model": {"name": "m"}, "samples": 1}, facts, wanted=1))
+        log, shown = RunningLog(store.files.running, store.has_answer), []
+        news = data(server.url, "changes", run="x.json")
+        for text, thought in [("", "Hm."), ("42", "")]:
+            answer.add(text, thought)
+            log.add(record.changes(), Pace(Times()))
+            news = data(server.url, "changes", run="x.json", seen=news["version"])
+            shown += [(one["state"], one["text"]) for one in news["writing"]["answers"]]
+        log.close()
+    assert shown == [("1 token, thinking", "Hm."), ("2 tokens, answering", "Hm.\n\n42")]
 
 
 @pytest.mark.slow

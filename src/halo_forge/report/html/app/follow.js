@@ -11,6 +11,7 @@ function followRuns() {
     try {
       if (!document.hidden) {
         const news = await askServer("changes", seen === null ? {} : { seen });
+        if (news.writing) showWriting(news.writing);
         await takeNews(news);
         seen = news.version;
         pause = news.pause;
@@ -21,7 +22,7 @@ function followRuns() {
     }
     setTimeout(poll, 1000 * pause);
   }
-  setTimeout(poll, 1000 * index.server.interval);
+  setTimeout(poll, index.server.isUnfinished ? 0 : 1000 * index.server.interval); // the page has no running answers
 }
 
 async function takeNews({ results, unjudged }) {
