@@ -15,6 +15,7 @@ from halo_forge.answers import extract
 from halo_forge.answers.extract import MAX_CHARACTERS, blocks, choice, code, extract_code, literals, turn
 from halo_forge.answers.extract.literals import LITERAL
 from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE
+from halo_forge.types import mentions, thinking
 
 # One unit each; n of them in a row. Quadratic work shows as four times the cost for twice the text.
 PATHOLOGICAL = {
@@ -85,7 +86,7 @@ def cost(text: str, language: str, monkeypatch: pytest.MonkeyPatch) -> tuple[int
         for table in (CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE, LITERAL):
             for key, pattern in table.items():
                 patch.setitem(table, key, cast("re.Pattern[str]", Counting(pattern, travelled)))
-        for module in (extract, blocks, choice, code, literals, turn):
+        for module in (extract, blocks, choice, code, literals, turn, thinking, mentions):
             for name, pattern in vars(module).copy().items():
                 if isinstance(pattern, re.Pattern):
                     patch.setattr(module, name, Counting(pattern, travelled))

@@ -32,7 +32,8 @@ def has_unparsed_call(answer: str) -> bool:
 def has_call_in_thinking(thought: str | None, tools: Iterable[Tool]) -> bool:
     """Whether thinking has a call that names one of `tools` and an argument. Thinking may also discuss the syntax."""
     text = _INLINE_CODE.sub("", thought or "")
-    heads = [set(re.findall(r"[\w-]+", text[call.start() :][:_HEAD_OF_CALL_CHARS])) for call in _CALL.finditer(text)]
+    starts = (call.start() for call in _CALL.finditer(text))
+    heads = [set(re.findall(r"[\w-]+", text[start : start + _HEAD_OF_CALL_CHARS])) for start in starts]
     return any(
         tool.name in words and not words.isdisjoint(as_object(tool.parameters.get("properties")))
         for tool in tools
