@@ -72,8 +72,9 @@ WRITERS = [
     pytest.param(["models export model -q Q8_0 -o out"], id="models-export", marks=HEAVY),
 ]
 # These write at most to the cache, which test_cache.py covers.
-WITHOUT_OUTPUTS = {"manual", 
-    "cache", "data list", "data prepare", "data show", "doctor", "models list", "models pull", "verifiers list", "view",
+WITHOUT_OUTPUTS = {
+    "cache", "data list", "data prepare", "data show", "doctor", "manual", "models build-engine", "models list",
+    "models pull", "verifiers list", "view",
 }  # fmt: skip
 
 

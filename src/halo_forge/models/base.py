@@ -293,7 +293,7 @@ class SizesCache(Protocol):
     """An engine that allocates memory for several samples when it loads its model."""
 
     def expect(self, samples: int) -> None:
-        """Plan for at most this many samples or episodes at once."""
+        """Plan for at most this many answers at once."""
 
 
 @runtime_checkable

@@ -47,6 +47,7 @@ def test_progress_adds_this_session_to_the_earlier_ones(clock: SimpleNamespace) 
     outcomes = ((Outcome.ACCEPTED, 2), (Outcome.WRONG_ANSWER, 1), (Outcome.JUDGE_ERROR, 1))
     standing = InterimResults(mean_pass_at_k([(3, 2)], 1), outcomes, (("b", 4.0), ("a", 3.0)))
     working = Progress(10, 6, 4, 1, standing, 60 / 4, 6.0, is_busy=True, try_number=2, activities=("building",))
+    working = replace(working, elapsed_s=6)
     assert counts.progress() == working
 
     counts.outage_s = lambda: 1.9

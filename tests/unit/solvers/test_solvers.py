@@ -27,7 +27,8 @@ from support.serving import Act, Body, answer, serving
 
 def test_engines_know_nothing_of_agents() -> None:
     files = Path(models.__file__).parent.rglob("*.py")
-    knows = re.compile('(?<!"user-)agent(?!_message")|episode', re.IGNORECASE)  # a header, and a type of OpenAI's API
+    # The exceptions are a header, a type of OpenAI's API, and a flag of llama-server.
+    knows = re.compile(r'(?<!"user-)agent(?!_message"|\|)|episode', re.IGNORECASE)
     assert [file.name for file in files if knows.search(file.read_text())] == []
 
 
