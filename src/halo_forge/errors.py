@@ -105,6 +105,10 @@ class SuiteFailed(HaloForgeError):
     """No run of a suite has a result. Each run has already reported its own error."""
 
 
+class TimeIsUp(HaloForgeError):
+    """``--max-time`` is over, and nothing could be measured in it."""
+
+
 class PhaseFailed(HaloForgeError):
     """A phase of RAFT ended before all its samples were generated and judged."""
 

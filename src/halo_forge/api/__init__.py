@@ -177,6 +177,7 @@ def suite(
     fresh: bool = False,
     rejudge: bool = False,
     max_cost: float | None = None,
+    max_time: str | float | None = None,
     dry_run: bool = False,
 ) -> SuiteResult | DryRun:
     """Measure several models on several benchmarks, as ``halo-forge benchmark suite`` does (docs/reference/suites.md).
@@ -185,6 +186,7 @@ def suite(
         file: a TOML file, or a dict with the same keys.
         output: the folder of the results.
         max_cost: the US dollars that all runs together may spend.
+        max_time: the time for all runs together, such as ``"8h"``, or in seconds.
         dry_run: only check the suite, and return its plan.
 
     Raises:
@@ -195,7 +197,7 @@ def suite(
 
     with _open_listener() as listener:
         loaded_suite = read_suite(file).with_options(
-            output=output, html=html, fresh=fresh, rejudge=rejudge, max_cost=max_cost
+            output=output, html=html, fresh=fresh, rejudge=rejudge, max_cost=max_cost, max_time=max_time
         )
         function = plan_suite if dry_run else run_suite
         return function(loaded_suite, listener, threading.Event())

@@ -42,6 +42,7 @@ class SuiteKeywords(TypedDict, total=False):
     fresh: bool
     rejudge: bool
     max_cost: float | None
+    max_time: str | float | None
 
 
 class _RunFunction(Protocol[_Keywords]):

@@ -223,6 +223,10 @@ class ModelOptions(Options):
         ),
     ] = None
     max_cost: MaxCost = None
+    max_time: Annotated[
+        str | None,
+        text_option(metavar="TIME", help="Stop after this time, such as 30m or 8h, and score the answers so far."),
+    ] = None
     request_field: Annotated[
         list[str] | None,
         text_option(metavar="KEY=JSON", help="An extra field for each request to a server; repeatable."),

@@ -117,7 +117,9 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
 
     a, b, ids = results[pair.a], results[pair.b], common_problems(list(results.values()))
     for result in (a, b):  # the longest answers finish last, so missing samples would bias the outcome
-        if any(counts.missing for number, counts in result.all_tries.items() if number <= counted_tries(result)):
+        first = 2 if result.ended_at_time_limit else 1  # the user has chosen that limit beforehand
+        tries = (counts for number, counts in result.all_tries.items() if first <= number <= counted_tries(result))
+        if any(counts.missing for counts in tries):
             return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"{result.name} lacks samples; finish its run")
     if (overall := pair.difference) is None:
         return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)

@@ -15,7 +15,7 @@ from itertools import combinations
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
-from halo_forge.comparison.lost_samples import asked_problems
+from halo_forge.comparison.lost_samples import asked_problems, lost_counts
 from halo_forge.comparison.settings import (
     AGENT_PROMPTS,
     ENGINE,
@@ -151,10 +151,12 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     all_ids = dict.fromkeys(name for _, problems in with_counts for name in problems)
     common = common_problems(results)
     asked = set(asked_problems(results) if 0 < len(common) < len(all_ids) else common)  # lost samples are no obstacle
-    if others := [name for name in all_ids if name not in asked]:
-        absent, lacking = next((name, result) for name in others for result, ids in with_counts if name not in ids)
+    sets = {digest for result in results if (digest := result.run_record.problems.hash)}
+    whole = [(result, ids) for result, ids in with_counts if result.beginning is None or len(sets) > 1]
+    gaps = ((name, result) for name in all_ids if name not in asked for result, ids in whole if name not in ids)
+    if (gap := next((gap for gap in gaps if gap[0] not in lost_counts(gap[1])), None)) is not None:
+        absent, lacking = gap
         unjudged = lacking.missing + lacking.unscored  # an incomplete result may lack problems for that reason
-        sets = {digest for result in results if (digest := result.run_record.problems.hash)}
         has_other_set = len(sets) > 1 or lacking.run_record.problems.count in range(len(all_ids))
         hint = ""
         if has_other_set and lacking.run_record.shard:
@@ -213,7 +215,7 @@ def _package_differences(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _unfinished_note(results: Sequence[Result]) -> Iterator[str]:
-    if len(results) > 1 and any(result.is_partial for result in results):
+    if len(results) > 1 and any(result.is_partial or result.beginning for result in results):
         yield f"all rates cover only the problems that every run has judged so far: {len(common_problems(results))}"
     elif len(results) > 1 and (lost := len(asked_problems(results)) - len(common_problems(results))):
         yield f"all rates leave out {pluralise(lost, 'problem')} for which a run has no verdict"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.interim import Conclusion, Evidence, Look, Question
 from halo_forge.comparison.types import Comparison
@@ -12,6 +13,7 @@ from halo_forge.results.tries import first_try
 from halo_forge.types.display import render
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Decision:
     """Whether a candidate model differs from a baseline, and the interim analyses that led to that conclusion.
@@ -21,6 +23,7 @@ class Decision:
         looks: the interim analyses that were carried out.
         comparison: the comparison of the two results at the last interim analysis that was carried out.
         more_problems: if undecided, how many more problems would probably decide; ``None`` if no number would.
+        is_out_of_time: whether ``--max-time`` has ended it before its next interim analysis.
     """
 
     question: Question
@@ -28,6 +31,7 @@ class Decision:
     looks: tuple[Evidence, ...]
     comparison: Comparison
     more_problems: int | None = None
+    is_out_of_time: bool = False
 
     @property
     def baseline(self) -> Result:

@@ -226,7 +226,8 @@ def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
         raise UserError("--k needs at least one number, and k starts at 1")
     k = ks[0]
     for result, name in product(results, common_problems(results)):
-        if result.problems and result.unfinished is None and (samples := result.problems[name].n) < k:
+        is_tested = result.unfinished is None or result.beginning is not None
+        if result.problems and is_tested and (samples := result.problems[name].n) < k:
             raise ResultFileError(
                 f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and {quote(name)} has "
                 f"{samples}; put another k first in --k, or use a result with more samples"

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterator, Sequence
+from pathlib import Path
 
 from halo_forge.comparison.checks import obstacles
-from halo_forge.comparison.grid import by_benchmark
+from halo_forge.comparison.grid import COMPLETE_CELLS_FILE, by_benchmark
 from halo_forge.errors import quote_path
 from halo_forge.results.find import LoadedResults, ResultSource, is_shell_pattern, with_unique_names
 from halo_forge.results.schema import Result
@@ -28,14 +29,32 @@ def without_odd_runs(results: Sequence[Result], optional: Collection[str]) -> Lo
     """The results without the odd ones among the paths in `optional`, and a note for each of those."""
     benchmarks = by_benchmark(results) if optional else []
     odd = (item for group in benchmarks for item in _odd_runs(group, any_token_limit=len(benchmarks) > 1))
-    reasons = {path: reason for path, reason in odd if path in optional}
+    reasons = {path: f"as not comparable: {reason}" for path, reason in odd if path in optional}
+    reasons = {path: reason for path, reason in _reused_runs(results) if path in optional} or reasons
     kept = [result for result in results if result.path not in reasons]
     if not reasons or len(kept) < 2:
         return LoadedResults(list(results), [])
 
-    notes = [f"{quote_path(path)} is left out, as not comparable: {reason}" for path, reason in reasons.items()]
+    notes = [f"{quote_path(path)} is left out, {reason}" for path, reason in reasons.items()]
     rest = without_odd_runs(with_unique_names(kept), optional)  # the rest may form other benchmarks
     return LoadedResults(rest.results, notes + rest.notes)
+
+
+def _reused_runs(results: Sequence[Result]) -> Iterator[tuple[str, str]]:
+    """The path of each result whose samples a suite has copied, so that the model would be ranked twice."""
+
+    def samples_of(result: Result) -> tuple[object, ...]:
+        return result.run_record.model.source, result.verdict_digests, result.timing.generation_time
+
+    timed = [result for result in results if result.timing.generation_time is not None]
+    in_suite = {samples_of(one): one.path for one in timed if _is_in_suite(one)}
+    for result in timed:
+        if samples_of(result) in in_suite and not _is_in_suite(result):
+            yield result.path, f"because {quote_path(in_suite[samples_of(result)])} has the same samples"
+
+
+def _is_in_suite(result: Result) -> bool:
+    return os.path.exists(Path(result.path).parent.parent / COMPLETE_CELLS_FILE)
 
 
 def _odd_runs(results: Sequence[Result], *, any_token_limit: bool) -> Iterator[tuple[str, str]]:

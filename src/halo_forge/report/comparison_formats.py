@@ -123,6 +123,7 @@ def _row(row: Row) -> JSONObject:
         "energy_wh": result.energy_wh,
         **({} if result.unfinished is None else {"unfinished": result.unfinished.model_dump(mode="json")}),
         "missing": result.missing,
+        **({"ended_at_time_limit": True} if result.ended_at_time_limit else {}),
         "unscored": result.unscored,
         "caveats": [asdict(caveat) for caveat in row.caveats],
     }

@@ -77,7 +77,9 @@ def _sentences(decision: Decision) -> list[str]:
         "The intervals of all looks hold together in 95% of runs.",
     ]
     is_explained = decision.looks[-1].depends_on_cut or decision.looks[-1].depends_on_lost  # by the headline
-    if decision.outcome is GateOutcome.UNDECIDED and not is_explained:
+    if decision.is_out_of_time:
+        lines.append("--max-time is over; run the same command, without --fresh, to continue with the next look.")
+    elif decision.outcome is GateOutcome.UNDECIDED and not is_explained:
         lines.append(_what_would_settle(decision, has_samples_left=last != final))
     return lines
 
@@ -150,6 +152,7 @@ def to_json(decision: Decision) -> JSONObject:
         "looks": looks,
         "planned": [asdict(look) for look in decision.planned],
         "more_problems": decision.more_problems,
+        **({"ended_at_time_limit": True} if decision.is_out_of_time else {}),
     }
     document = comparison_formats.to_json(decision.comparison)
     return document | {"headline": without_home(headline(decision)), "decision": details}

@@ -14,7 +14,7 @@ from halo_forge._util.text import format_bytes
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import pluralise
 from halo_forge.report.escaping import printable
-from halo_forge.report.numbers import PRICE_SOURCES, format_dollars, format_period, format_significant
+from halo_forge.report.numbers import PRICE_SOURCES, format_dollars, format_period, format_seconds, format_significant
 from halo_forge.report.training_plan_text import estimate_rows, phase_table
 from halo_forge.types import JSONObject
 from halo_forge.types.events import WARNING_LABEL
@@ -78,6 +78,8 @@ def brief_lines(plan: DryRun) -> list[str]:
         lines.append(f"plan: {format_episodes(episodes)}")
     if plan.typical is not None:
         lines.append(f"plan: typically {_typical_usage_text(plan.typical, plan)}")
+    if plan.training is None and (time := _time_text(plan)) is not None:
+        lines.append(f"plan: time: {time}")
     if plan.precision and (others or is_verbose()):
         smallest = min(plan.precision, key=lambda precision: precision.problems)
         where = f" on {smallest.benchmark}" if len(plan.precision) > 1 else ""
@@ -146,12 +148,23 @@ def _token_rows(plan: DryRun) -> Iterator[_Row]:
     if plan.typical is not None:
         yield "typically", _typical_usage_text(plan.typical, plan)
     yield "tokens", _tokens_text(plan)
+    if plan.training is None and (time := _time_text(plan)) is not None:
+        yield "time", time
     if plan.cost is not None or plan.likely_cost is not None:
         yield "cost", _cost_text(plan)
         yield from (("prices", text) for text in _price_texts(plan))
     elif len(plan.runs) == 1 and plan.runs[0].engine.name == "openai":
         needs = "--price-in and --price-out" if plan.prompt_tokens is not None else "the prices, and the tokens"
         yield "cost", f"{_UNKNOWN}: it needs {needs}"
+
+
+def _time_text(plan: DryRun) -> str | None:
+    """How long the local models will generate; ``None`` if there are none."""
+    if not (seconds := [run.likely_seconds for run in plan.runs if run.is_local]):
+        return None
+    if None in seconds:
+        return f"{_UNKNOWN} before the first answers"
+    return f"about {format_seconds(sum(filter(None, seconds)))} for all samples, at the pace of earlier ones"
 
 
 def _tokens_text(plan: DryRun) -> str:

@@ -76,6 +76,8 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
         parts.append(lines.pop(0))
         if not result.unfinished.judged:
             return Group(*parts)
+    if result.ended_at_time_limit and not result.total:
+        return Group(*parts, *lines)
     parts += [Text(), _rate_table(result, has_own_ks)]
     if result.later_tries:
         parts += [Text(), *_tries(result)]
@@ -138,7 +140,10 @@ def _headline(result: Result) -> Text:
     samples = result.samples.total + result.unscored
     noun = "episode" if is_agent(result) else "sample"
     period = format_period(result.run_record.problems.dates)
-    size = f"{pluralise(result.total or 0, 'problem')}{period}, {pluralise(samples, noun)}"
+    counted = pluralise(result.total or 0, "problem")
+    if result.beginning is not None and result.total != result.beginning.set_size:
+        counted = f"{result.total} of {pluralise(result.beginning.set_size, 'problem')}"
+    size = f"{counted}{period}, {pluralise(samples, noun)}"
     if (progress := result.unfinished) is not None:
         size += " so far" + (f", and {progress.waiting} not judged yet" if progress.waiting else "")
     problems = str(result.run_record.problems.name)

@@ -21,9 +21,10 @@ from halo_forge.problems.task_edits import EDITS_FILE
 from halo_forge.results import answer_faults
 from halo_forge.results.answer_faults import AnswerFault
 from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, rejudging_option
-from halo_forge.results.schema import Result, RunState
+from halo_forge.results.schema import CountedBeginning, Result, RunState
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, by_frequency
+from halo_forge.store.order import MIN_PROBLEMS
 from halo_forge.store.record import RunRecord
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
 from halo_forge.types.caveat_kinds import LATER, caveat_kind
@@ -37,6 +38,7 @@ VISIBLE_TESTS = "visible_tests"
 MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE = "allow more with --think-budget", "allow more with --max-tokens"
 _LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
 _HIGH_TEMPERATURE = 1.5
+_MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time again"
 _NOTABLE_REDRAWN_SHARE = 0.02  # fewer move a score by less than two points
 _ONLY_COMPILED = Caveat("only_compiled", "there are no tests, so answers were only compiled")
 _NEARLY_ALL = 0.7  # of the programs. Some answers print their own examples
@@ -128,7 +130,9 @@ def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
     if (progress := result.unfinished) is None:
         return
     what = f"UNFINISHED ({progress})"
-    if progress.judged == progress.wanted:
+    if result.beginning is not None:
+        what += f": {_counted_part(result, result.beginning)}"
+    elif progress.judged == progress.wanted:
         what += ": later tries may be missing" if result.max_tries > 1 else ": the result is not written yet"
     elif result.samples.total:
         bias = "short episodes finish first" if result.agent else "the samples that finish first are not typical"
@@ -142,10 +146,31 @@ def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
-    if (missing := run.result.missing) and run.result.unfinished is None:
-        subject = pluralise(missing, "sample is", "samples are")
-        what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples{_worst_case_suffix(run)}"
+    result = run.result
+    if not (missing := result.missing) or result.unfinished is not None:
+        return
+    covered = f"these numbers cover only the other samples{_worst_case_suffix(run)}"
+    if result.beginning is not None:
+        covered = _counted_part(result, result.beginning)
+
+    if not result.ended_at_time_limit:
+        what = f"NOT COMPLETE: {pluralise(missing, 'sample is', 'samples are')} missing; {covered}"
         yield Caveat("incomplete", what, HOW_TO_RESUME, samples=missing)
+    elif result.total:
+        yield Caveat("time_limit", f"--max-time is over; {covered}", _MORE_TIME_ADVICE)
+    else:
+        what = f"NO SCORE: --max-time is over, and a score needs the answers to the first {MIN_PROBLEMS} problems"
+        yield Caveat("too_few_answers", what, _MORE_TIME_ADVICE)
+
+
+def _counted_part(result: Result, beginning: CountedBeginning) -> str:
+    text = f"the score rests on {result.total} of {pluralise(beginning.set_size, 'problem')}"
+    if result.total == beginning.set_size:
+        text = f"the score rests on all problems, with {pluralise(result.samples.total, 'sample')}"
+    else:
+        text += ", taken in random order"
+    later = pluralise(beginning.kept, "later answer counts", "later answers count")
+    return f"{text} ({later} once the slower ones have ended)" if beginning.kept else text
 
 
 def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:

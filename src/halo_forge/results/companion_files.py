@@ -124,7 +124,7 @@ def stored_problems(files: RunFiles) -> dict[str, StoredProblem]:
 def scope_of(result: Result, stored_ids: Iterable[str]) -> Scope:
     """The samples that belong to a result. Its run may have more, if an earlier command asked for more."""
     problems = {*stored_ids, *(with_stored_ids(result).problems or {})}
-    return Scope(problems, result.run_record.samples)
+    return Scope(problems, result.run_record.samples) if result.unfinished else result.scope(problems)
 
 
 def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:

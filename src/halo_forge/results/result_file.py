@@ -102,7 +102,9 @@ def read_result(data: JSONObject, source: Source) -> Result:
         fault = error_message(error).removesuffix("; add it")
         raise source.invalid(f"{fault}; correct it, or run its command again") from None
     is_empty_shard = result.run_record.shard and not result.missing
-    if result.problems == {} and not is_empty_shard:  # a shard may have no sample, or none that can be judged
+    if result.problems == {} and not (
+        is_empty_shard or result.beginning
+    ):  # a shard may have no sample, or none that can be judged
         raise source.invalid("'problems' is empty: no sample was judged; run its command again")
     return result
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import copy
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from enum import StrEnum
 from pkgutil import resolve_name
@@ -24,7 +24,9 @@ from pydantic_core import PydanticCustomError
 from halo_forge._compat.pickles import with_new_fields
 from halo_forge._util.privacy import without_home
 from halo_forge._util.text_fields import Label
+from halo_forge.store.order import Beginning, Gap
 from halo_forge.store.record import RunRecord
+from halo_forge.store.resume import Scope
 from halo_forge.types import Caveat, Estimate, Feedback, JSONObject, Prices
 from halo_forge.types.display import render
 from halo_forge.types.episode import Ending
@@ -460,6 +462,17 @@ class Unfinished(_ResultModel):
         return f"{self.state}, {self.judged}{of_all} judged"
 
 
+class CountedBeginning(_ResultModel):
+    """The part of its order that a run counts if it has ended early: the samples before the first unfinished one."""
+
+    set_size: Count
+    """the problems of the whole run"""
+    kept: Count = 0
+    """judged samples that come later in the order, and so do not count yet"""
+    gap: Gap
+    """where the part ends"""
+
+
 def _caveats_without_home(caveats: tuple[Caveat, ...]) -> tuple[Caveat, ...]:
     return tuple(replace(item, what=without_home(item.what), advice=without_home(item.advice)) for item in caveats)
 
@@ -499,7 +512,11 @@ class Result(_ResultModel):
     lost: dict[Label, Count] | None = _omitted_if_none()
     """those of them that the problem is not to blame for, by problem; only if there are unscored samples"""
     missing: Count = 0
-    """planned samples that were not generated or judged because the run ended early"""
+    """planned samples that were not generated or judged because the run ended early, or that do not count yet"""
+    beginning: CountedBeginning | None = _omitted_if_none()
+    """only if samples are missing, and those that count are a random part of all"""
+    ended_at_time_limit: bool | None = _omitted_if_none()
+    """true if --max-time is why samples or later tries are missing"""
     unfinished: Unfinished | None = _omitted_if_none()
     """only in the report of a running or stopped run, whose rates are not final; never in a run's own result file"""
     worst_case_pass_at_1: Rate | None = _omitted_if_none()
@@ -561,8 +578,21 @@ class Result(_ResultModel):
 
     @property
     def is_partial(self) -> bool:
-        """Whether its run is unfinished, or has ended early. Its samples are then no random part of all."""
-        return self.unfinished is not None or self.missing > 0
+        """Whether it lacks samples, and those that it has are no random part of all."""
+        return self.beginning is None and (self.unfinished is not None or self.missing > 0)
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the run has done what was asked: it has judged every sample, or has a score at its time limit."""
+        is_at_limit = bool(self.ended_at_time_limit and self.total)
+        return not self.total_unscored and (is_at_limit or not self.total_missing)
+
+    def scope(self, problem_ids: Collection[str]) -> Scope:
+        """The stored samples of these problems that it counts."""
+        samples = self.run_record.samples
+        if self.beginning is None:
+            return Scope(problem_ids, samples)
+        return Beginning(problem_ids, samples, gap=self.beginning.gap)
 
     @property
     def rates(self) -> dict[str, Estimate]:

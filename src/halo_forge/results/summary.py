@@ -22,6 +22,7 @@ from halo_forge.results.schema import (
     AgentCount,
     CategoryCount,
     Cost,
+    CountedBeginning,
     Effort,
     EndingCount,
     Intervals,
@@ -275,6 +276,7 @@ class Summary:
         prices: Prices | None = None,
         measured: Sequence[Session] = (),
         load_s: float | None = None,
+        beginning: CountedBeginning | None = None,
     ) -> Result:
         """The result without caveats. `summarize` documents the arguments."""
         tallies, totals, symptoms, spans = list(self._tallies.values()), self._totals, self.symptoms, self._spans
@@ -331,7 +333,8 @@ class Summary:
             unscored=totals.outcomes[Outcome.JUDGE_ERROR],
             lost=lost if totals.outcomes[Outcome.JUDGE_ERROR] else None,
             missing=wanted - totals.outcomes.total(),
-            worst_case_pass_at_1=_worst_case_pass_at_1(tallies, wanted, run.samples),
+            beginning=beginning,
+            worst_case_pass_at_1=None if beginning else _worst_case_pass_at_1(tallies, wanted, run.samples),
             outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
             agent=self._episodes.count(),
             tokens=tokens,
@@ -374,6 +377,8 @@ def summarize(
     measured: Sequence[Session] = (),
     earlier_times: Iterable[Times] = (),
     load_s: float | None = None,
+    beginning: CountedBeginning | None = None,
+    at_time_limit: bool = False,
 ) -> Result:
     """The result of a run. `judged` is read once, and samples of problems outside the set are ignored.
 
@@ -384,6 +389,8 @@ def summarize(
         measured: hardware measurements; without them the result has no hardware figures.
         earlier_times: the times of earlier sessions that no stored sample records any more.
         load_s: the time of loading the model.
+        beginning: the part of the run's order that `judged` has, if samples are missing.
+        at_time_limit: whether ``--max-time`` has ended the run.
     """
     by_id = {problem.id: problem for problem in problems.problems}
     summary = Summary([ProblemFacts.of(problem) for problem in problems.problems], earlier_times)
@@ -394,8 +401,14 @@ def summarize(
             summary.add(problem, item)
             if could_stop:
                 after_code.add(problem, item.sample, passed=item.verdict.passed)
-    result = summary.result(ks, record, wanted, metrics=metrics, prices=prices, measured=measured, load_s=load_s)
+    result = summary.result(
+        ks, record, wanted, metrics=metrics, prices=prices, measured=measured, load_s=load_s, beginning=beginning
+    )
     official_rate = summary.official_rate(instance_ids(problems.problems))
+    if official_rate is not None and beginning is not None:  # it would count the other instances as failed
+        official_rate = official_rate.model_copy(update={"official_rate": None})
+    if at_time_limit:
+        result = result.model_copy(update={"ended_at_time_limit": True})
     result = result.model_copy(update={"after_code": after_code.count(), "swe_bench": official_rate})
     if result.is_partial:
         result = result.model_copy(update={"intervals": Intervals(groups=result.intervals.groups)})

@@ -19,7 +19,7 @@ from halo_forge.results.revisions import MIXED_REVISIONS
 from halo_forge.results.schema import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.summary import Totals
 from halo_forge.results.symptoms import Symptoms
-from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
+from halo_forge.store import JudgedSample, RunFiles, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Prices, Problem
 from halo_forge.types.figures import ONLY_STATED_COSTS
@@ -107,7 +107,7 @@ def solved_in_any_try(result: Result, tries: int = MAX_TRIES) -> int | None:
 
 def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSample]]:
     """All tries of the samples that a result counts, each with its number; see `read_tries`."""
-    scope = Scope(result.problems or {}, result.run_record.samples)
+    scope = result.scope(result.problems or {})
     first = scope.of(read_samples_file(files.samples)) if result.problems else ()
     return read_tries(files, result.feedback, result.max_tries, first)
 

@@ -1,7 +1,8 @@
 """Reads a running or stopped run as a result that is marked as unfinished. It takes no lock, and writes nothing.
 
-The samples that finish first are not typical: short episodes end before long ones. So the rates of such a result have
-no intervals, and its first caveat says where the final rate can lie. Comparisons give no verdict on it.
+The samples that finish first are not typical: short episodes end before long ones. So the rates of a running run have
+no intervals, and its first caveat says where the final rate can lie. Comparisons give no verdict on it. A stopped run
+counts the finished beginning of its order (`halo_forge.store.order`), if that is long enough.
 """
 
 from __future__ import annotations
@@ -21,14 +22,14 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.result_file import starts_like_result
-from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
+from halo_forge.results.schema import CountedBeginning, Intervals, Result, RunState, Unfinished
 from halo_forge.results.summary import Summary
 from halo_forge.results.tries import tries_of, with_tries
 from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.files import is_locked
 from halo_forge.store.following import StoreFollower
 from halo_forge.store.identity import earlier_times, stored_record
-from halo_forge.store.lines import decode_as, intact_lines
+from halo_forge.store.lines import decode_as, decode_judged, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord
 from halo_forge.store.resume import peek
@@ -147,7 +148,7 @@ class RunWatch:
             pass
 
     def result(self) -> Result:
-        """The partial result as of the last update. This only reads files if the run has several tries."""
+        """The partial result as of the last update. This only reads files if the run is stopped or has tries."""
         pending = self._pending
         progress = Unfinished(
             state=self.state or RunState.STOPPED,
@@ -158,18 +159,36 @@ class RunWatch:
         )
         requested = max(progress.judged, pending.wanted or 0)
         metrics = [Metric.parse(name) for name in pending.metrics]
-        result = self._summary.result(pending.ks, self._run, requested, metrics=metrics, prices=pending.prices)
+        summary, counted = self._beginning() or (self._summary, None)
+        result = summary.result(
+            pending.ks, self._run, requested, metrics=metrics, prices=pending.prices, beginning=counted
+        )
         result = result.model_copy(update={"unfinished": progress})
         if not self._knows_tests:  # only the pending file says which problems have tests
             result = result.model_copy(update={"judged_by": None})
         no_problems = ProblemSet(name="", source="", problems=())  # their tests are known only in part
-        result = result.with_caveats(find_caveats(result, no_problems, self._summary.symptoms))
+        result = result.with_caveats(find_caveats(result, no_problems, summary.symptoms))
         if result.max_tries > 1 and self.files.tries.exists():
             with self._reading(), contextlib.suppress(SampleFileError):  # a damaged line, which resuming drops
                 result = with_tries(result, self._problems.values(), tries_of(result, self.files), pending.prices)
 
         counts = without_home(result.problems)  # as in a result file, so that the two can be paired
-        return result.model_copy(update={"intervals": Intervals(), "problems": counts, "path": str(self.files.result)})
+        intervals = Intervals() if counted is None else result.intervals
+        return result.model_copy(update={"intervals": intervals, "problems": counts, "path": str(self.files.result)})
+
+    def _beginning(self) -> tuple[Summary, CountedBeginning] | None:
+        """The counts of a stopped run's finished beginning."""
+        order, judged = self._pending.order, self.store.judged
+        if self.state is not RunState.STOPPED or order is None:
+            return None
+        if (scope := order.beginning(judged)) is None or not order.is_enough(scope):
+            return None
+
+        summary, kept = Summary(self._pending.problems), sum(not scope.has(key) for key in judged)
+        with self._reading():
+            for sample in scope.of(intact_lines(self.files.samples, decode_judged), timed=False):
+                summary.add(self._problems[sample.sample.problem_id], sample)
+        return summary, CountedBeginning(set_size=len(order.problems), kept=kept, gap=scope.gap)
 
     @contextlib.contextmanager
     def _reading(self) -> Iterator[None]:

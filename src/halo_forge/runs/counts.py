@@ -15,6 +15,7 @@ from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import Reply
 from halo_forge.models.spending import Spending
 from halo_forge.runs.time_left import can_estimate, tokens_left
+from halo_forge.runs.time_limit import Deadline
 from halo_forge.store import Scope
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
 from halo_forge.types.episode import Ending, EpisodeProgress
@@ -81,6 +82,7 @@ class Counts:
     endings: Counter[Ending] = field(default_factory=Counter)
     spending: Spending | None = None
     running: RunningAnswers | None = None
+    deadline: Deadline = field(default_factory=lambda: Deadline(None))
     _lengths: deque[int] = field(default_factory=lambda: deque(maxlen=_REMEMBERED_LENGTHS))  # of this session's answers
     _cost_of_samples: float = 0.0  # of those of this session
     _cost_of_steps: defaultdict[SampleKey, float] = field(default_factory=lambda: defaultdict(float))
@@ -163,6 +165,12 @@ class Counts:
 
     @property
     def seconds_left(self) -> float | None:
+        """The `seconds_needed`, or less if the time limit comes first."""
+        needed, allowed = self.seconds_needed, self.deadline.seconds_left
+        return needed if needed is None or allowed is None else min(needed, allowed)
+
+    @property
+    def seconds_needed(self) -> float | None:
         """Estimated seconds until generation ends, or judging once all is generated; ``None`` if it is too early.
 
         Judging runs at lower priority while a model generates, so its speed then does not predict its later speed.

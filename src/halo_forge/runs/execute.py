@@ -14,15 +14,17 @@ from pathlib import Path
 
 from halo_forge.errors import (
     HOW_TO_RESUME,
+    Cancelled,
     ModelError,
     NeedsNewRun,
     PhaseFailed,
     PhaseNeedsNewRun,
+    TimeIsUp,
     pluralise,
     stop_if_cancelled,
 )
 from halo_forge.problems.task_edits import dropped_tasks
-from halo_forge.results.schema import Result
+from halo_forge.results.schema import CountedBeginning, Result
 from halo_forge.results.summary import summarize
 from halo_forge.runs.costs import with_spending
 from halo_forge.runs.counts import Counts
@@ -40,6 +42,7 @@ from halo_forge.runs.opened_model import open_model
 from halo_forge.runs.outputs import declare_named_output
 from halo_forge.runs.publish import deliver, mark_unfinished, publish
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.time_limit import TimeLimit
 from halo_forge.runs.tries import add_tries
 from halo_forge.runs.updating import UpdateWork, needs_no_server
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
@@ -61,6 +64,7 @@ def execute(
     """Run `spec`, or resume it, and write its result. The quickest checks come first.
 
     If generation fails midway, or samples cannot be judged, the result counts them as missing or unscored.
+    At ``max_time``, it counts the finished beginning of the order.
     Training gives `quotas` to store more samples than `spec` asks for. The result does not count those.
     `hint` tells the user how to resume. Only the caller knows which options its command has.
 
@@ -70,15 +74,25 @@ def execute(
         PhaseFailed: generation failed in a run with `quotas`.
     """
     declare_named_output(spec)
-    with ExitStack() as stack:
-        with noting_a_stop(listener, lambda: "stopped before any new sample"):
-            work = stack.enter_context(_remaining_work(spec, listener, cancel, quotas))
+    with TimeLimit(spec.max_seconds, cancel) as limit, ExitStack() as stack:
+        with noting_a_stop(listener, lambda: "stopped before any new sample"), _in_time(limit):
+            work = stack.enter_context(_remaining_work(spec, listener, limit.stop_working, quotas))
             stop_if_cancelled(cancel)  # --fresh must not set a run aside after Ctrl-C
 
-        session = stack.enter_context(_open_session(spec, work, listener, cancel, hint))
+        session = stack.enter_context(_open_session(spec, work, listener, limit, hint))
         done = _complete(work, session)
         result = _summarize(spec, work, session, done)
         return _hand_over(result, spec, work, session, done)
+
+
+@contextmanager
+def _in_time(limit: TimeLimit) -> Iterator[None]:
+    try:
+        yield
+    except Cancelled:
+        if limit.is_reached:
+            raise TimeIsUp("--max-time is over before the first answer, during the set-up; give it more time") from None
+        raise
 
 
 @contextmanager
@@ -129,11 +143,9 @@ def _work_of_model(
 
 
 @contextmanager
-def _open_session(
-    spec: RunSpec, work: RunWork, listener: Listener, cancel: threading.Event, hint: str
-) -> Iterator[Session]:
+def _open_session(spec: RunSpec, work: RunWork, listener: Listener, limit: TimeLimit, hint: str) -> Iterator[Session]:
     """Start or resume the run on disk, and mark it as unfinished if it has work left."""
-    counts = Counts(work.total, scope=work.judgeable)
+    counts = Counts(work.total, scope=work.judgeable, deadline=limit.deadline)
     with work.resumption.open(counts.resumed, listener) as store, beating(store.files.run):
         with_dropped = Scope({*work.scope.problems, *dropped_tasks(work.judging.problems.edits)}, work.scope.samples)
         if not work.draws_more and (others := _count_outside(with_dropped, store)):
@@ -147,16 +159,17 @@ def _open_session(
             add_sandbox(store, work.judging.sandbox.tier.value, listener)
         if has_unjudged or spec.max_tries > 1:
             run = _run_section(spec, work, store, work.description(store))
-            mark_unfinished(store, work.judging.problems, run, work.total, spec, work.prices)
+            mark_unfinished(store, work.judging.problems, run, work.total, spec, work.prices, work.order)
 
         monitor = measure_hardware(store) if spec.hardware_metrics and has_unjudged else nullcontext()
-        yield Session(store, counts, monitor, listener, cancel, hint)
+        yield Session(store, counts, monitor, listener, limit, hint)
 
 
 def _complete(work: RunWork, session: Session) -> WorkDone:
     try:
         done = work.complete(session)
     finally:
+        session.limit.finished_work()
         work.judging.record_cluster(session.store)
 
     if work.draws_more and done.failure is not None:  # the result lacks the later rounds, and would look complete
@@ -169,11 +182,12 @@ def _complete(work: RunWork, session: Session) -> WorkDone:
 
 def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -> Result:
     store, problems = session.store, work.judging.problems
+    scope, beginning = _counted_part(work, store, done) or (work.scope, None)
     # Times and hardware were measured for the whole run, so a part of it gets none.
-    is_whole = not _count_outside(work.scope, store)
+    is_whole = beginning is None and not _count_outside(work.scope, store)
     result = summarize(
         replace(problems, caveats=(*problems.caveats, *done.caveats)),
-        work.counted(work.scope.of(store.read_judged(), timed=is_whole)),
+        work.counted(scope.of(store.read_judged(), timed=is_whole)),
         spec.ks,
         _run_section(spec, work, store, done.model),
         work.wanted,
@@ -182,10 +196,27 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
         measured=read_hardware_sessions(store.files) if is_whole else (),
         earlier_times=earlier_times(store.record) if is_whole else (),
         load_s=store.record.model.load_time if is_whole else None,
+        beginning=beginning,
+        at_time_limit=done.has_time_limit and beginning is not None,
     )
     result = add_tries(_with_options(result, spec), problems, store, work.prices)
+    if done.has_time_limit and result.total_missing:  # perhaps only later tries
+        result = result.model_copy(update={"ended_at_time_limit": True})
     result = with_spending(result, store.files, work.prices)
-    return with_failing_references(result, work.judging, spec, session.listener)
+    return result if session.cancel.is_set() else with_failing_references(result, work.judging, spec, session.listener)
+
+
+def _counted_part(work: RunWork, store: RunStore, done: WorkDone) -> tuple[Scope, CountedBeginning] | None:
+    """The samples that count in a run that has ended early. ``None`` lets all count, as a run that is not complete."""
+    order = work.order
+    if order is None or (scope := order.beginning(store.judged_keys)) is None:
+        return None
+    if not order.is_enough(scope):
+        if not done.has_time_limit:
+            return None
+        scope = order.nothing
+    kept = work.judgeable.count(store.judged_keys) - scope.count(store.judged_keys)
+    return scope, CountedBeginning(set_size=len(order.problems), kept=kept, gap=scope.gap)
 
 
 def _hand_over(result: Result, spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -> Result:
@@ -196,7 +227,7 @@ def _hand_over(result: Result, spec: RunSpec, work: RunWork, session: Session, d
     )
     for note in done.notes:
         listener(note)
-    publish(result, work.outputs, work.result_lines(store), spec.track, listener, session.cancel)
+    publish(result, work.outputs, work.result_lines(store), spec.track, listener, session.limit.cancel)
     return result
 
 

@@ -49,6 +49,9 @@ _RESERVED_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each wit
 }
 
 
+_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
+
+
 class Settings(BaseModel, frozen=True):
     """Base class for immutable settings that are validated on creation. Invalid values raise `UserError`."""
 
@@ -224,6 +227,18 @@ def parse_metrics(value: object) -> tuple[Metric, ...]:
         return () if value is None else tuple(dict.fromkeys(map(Metric.parse, comma_separated(value))))
     except ValueError as error:
         raise UserError(f"--metrics: {error}; write for example --metrics pass^4,g-pass@8_0.5") from None
+
+
+def parse_duration(value: object) -> object:
+    """``--max-time`` in seconds, given a text such as ``90s``, ``30m``, ``8h`` or ``1h30m``, or a `timedelta`."""
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    if not isinstance(value, str):
+        return value
+    part = r"\s*(\d+(?:\.\d+)?)\s*([smhd])"
+    if not re.fullmatch(f"(?:{part})+", text := value.strip().lower()):
+        raise UserError(f"--max-time {quote(value)} is no duration; give one with its unit, such as 90s, 30m or 8h")
+    return sum(float(number) * _SECONDS[unit] for number, unit in re.findall(part, text))
 
 
 def parse_flags(value: object) -> Any:

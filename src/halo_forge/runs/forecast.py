@@ -8,10 +8,25 @@ from dataclasses import dataclass
 
 from halo_forge.report.numbers import format_dollars, format_seconds, format_significant
 from halo_forge.types import Prices, Sample, SampleKey
-from halo_forge.types.events import Listener, Note
+from halo_forge.types.events import Event, Listener, Note, Progress
 from halo_forge.types.usage import NO_TOKENS
 
 FIRST_ANSWERS = 8
+_LONG_RUN_S = 3600
+
+
+def advising_time_limit(listener: Listener) -> Listener:
+    """A listener that also names ``--max-time``, once, when the progress expects a long run."""
+    has_advised = False
+
+    def listen(event: Event) -> None:
+        nonlocal has_advised
+        if not has_advised and isinstance(event, Progress) and (event.seconds_left or 0) > _LONG_RUN_S:
+            has_advised = True
+            listener(Note("note: this will take over an hour; with --max-time, such as 1h, you get a score by then"))
+        listener(event)
+
+    return listen
 
 
 @dataclass(frozen=True, slots=True)

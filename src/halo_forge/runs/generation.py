@@ -35,11 +35,11 @@ from halo_forge.runs import identity, opening_notes
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
 from halo_forge.runs.episodes import open_workspaces
-from halo_forge.runs.forecast import FIRST_ANSWERS, Forecast
+from halo_forge.runs.forecast import FIRST_ANSWERS, Forecast, advising_time_limit
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.opened_model import OpenedModel
-from halo_forge.runs.pipeline import missing_requests
+from halo_forge.runs.pipeline import missing_among
 from halo_forge.runs.reuse import ModelChanges
 from halo_forge.runs.running import StoppedAnswers
 from halo_forge.runs.token_limit import generate_or_finish
@@ -49,11 +49,12 @@ from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer
 from halo_forge.store import RunStore, Scope
 from halo_forge.store.identity import different_run
+from halo_forge.store.order import SampleOrder
 from halo_forge.store.record import ModelRecord
 from halo_forge.store.resume import Quota
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Problem, PromptStyle, Sample
-from halo_forge.types.events import Note, Planned, waiting
+from halo_forge.types.events import Note, NoteKind, Planned, waiting
 from halo_forge.types.plan import DryRun, EpisodePlan, RunPlan
 from halo_forge.types.running import RunningAnswers
 
@@ -69,11 +70,18 @@ class Generation:
     """
 
     def __init__(
-        self, model: OpenedModel, judging: Judging, problems: ProblemSet, changes: ModelChanges, session: Session
+        self,
+        model: OpenedModel,
+        judging: Judging,
+        problems: ProblemSet,
+        changes: ModelChanges,
+        session: Session,
+        order: SampleOrder | None,
     ) -> None:
         self.model = model
         self._request, self._judging, self._problems, self._changes = model.request, judging, problems, changes
         self._session, self._store, self._listener = session, session.store, session.listener
+        self._order, self._stop = order, session.limit.stop_generating
         self._is_loaded = False
         self._running = RunningAnswers()
 
@@ -81,7 +89,10 @@ class Generation:
         """Generate and judge the first tries in `scope`. Returns the error if generation failed."""
         counts = self._session.counts
         with self._remaining(scope, counts, is_first=True) as work, self._session.monitor:  # loading is not measured
-            return judge_all(self._judging, self._store, counts, work, self._listener, self._session.cancel)
+            spec, listener = self._request.spec, self._listener
+            if spec.max_time is None and spec.policy.is_own_command:
+                listener = advising_time_limit(listener)
+            return judge_all(self._judging, self._store, counts, work, listener, self._session.cancel)
 
     def draw_rounds(self, quotas: Quotas) -> tuple[Scope, EngineError | None]:
         """Like `draw`, for each round of a training. Also returns the scope of the last round."""
@@ -134,6 +145,8 @@ class Generation:
         unjudged = scope.count(store.waiting_keys)
         counts.already_generated = scope.count(store.judged_keys) + unjudged
         counts.to_generate = counts.total - counts.already_generated
+        if self._request.spec.first_answers is not None:
+            counts.to_generate = sum(request.count for request in self._missing(scope))
         counts.endings.update(ending for key, ending in store.endings.items() if scope.has(key))
         if counts.to_generate or unjudged or not counts.total:  # merge needs the files even if they are empty
             store.ensure_writable()
@@ -180,7 +193,11 @@ class Generation:
             for warning in run.warnings:
                 listener(Note.warning(warning))
         if counts.to_generate and counts.already_generated:
-            listener(Note(f"resuming: {counts.already_generated} of {counts.total} samples are there"))
+            listener(
+                Note(
+                    f"resuming: {counts.already_generated} of {counts.total} samples are there", kind=NoteKind.RESUMING
+                )
+            )
         return run
 
     def _expect(self, samples: int) -> None:
@@ -197,7 +214,7 @@ class Generation:
         started = time.monotonic()
         try:
             with waiting(self._listener, f"loading {self._request.name} with engine {engine.info.engine}"):
-                placement = engine.load_model(self._session.cancel)
+                placement = engine.load_model(self._stop)
         except EngineUnfit as unfit:
             self._fall_back(unfit)
             self._load()
@@ -225,7 +242,7 @@ class Generation:
     @contextlib.contextmanager
     def _open_solver(self, counts: Counts, shown: EpisodePlan | None = None) -> Iterator[Sampler]:
         """Yield the source of samples. What a server shows meanwhile is recorded, even if the run ends early."""
-        engine, cancel = self.model.engine, self._session.cancel
+        engine, cancel = self.model.engine, self._stop
         episodes = Planner(self._request, engine).episodes(counts.to_generate)
         at_once = 1 if episodes is None else episodes.at_once
         if episodes is not None and shown is not None and at_once != shown.at_once:
@@ -276,9 +293,13 @@ class Generation:
         return not replace(self._request.settings(), model=self.model.identity()).has_completion_prompts
 
     def _missing(self, scope: Scope) -> Iterator[GenerationRequest]:
-        for problem in self._judging.problems.problems:
-            if problem.id in scope.problems:
-                yield from missing_requests([problem], scope.limit(problem.id) or 0, self._store)
+        problems = {problem.id: problem for problem in self._judging.problems.problems if problem.id in scope.problems}
+        in_order = ((name, range(scope.limit(name) or 0)) for name in problems) if self._order is None else self._order
+        for name, indices in islice(
+            in_order, self._request.spec.first_answers
+        ):  # with a time limit, each is one sample
+            if name in problems:
+                yield from missing_among(problems[name], indices, self._store)
 
     def _generate(self, sampler: Sampler, requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
         """Generate the requested samples.
@@ -297,10 +318,11 @@ class Generation:
 
         was_completion = store.record.model.prompt_style == PromptStyle.COMPLETION
         may_refuse_chat = isinstance(engine, ServesWeights) and not was_completion
-        return _of_one_style(engine, store, samples) if may_refuse_chat else samples
+        with self._session.limit.ending_quietly():  # so that the answers which have ended are still judged
+            yield from _of_one_style(engine, store, samples) if may_refuse_chat else samples
 
     def _generate_or_continue(self, sampler: Sampler, requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
-        engine, settings, cancel = self.model.engine, self._request.sampling, self._session.cancel
+        engine, settings, cancel = self.model.engine, self._request.sampling, self._stop
         if self._request.solver.agent is not None:  # an episode resumes with its last whole step
             return generate_or_finish(engine, settings, sampler, requests, cancel)
 

@@ -9,9 +9,11 @@ from halo_forge.models.base import Engine, Sampler, capabilities
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import prompt_choice
 from halo_forge.problems import ProblemSet
+from halo_forge.runs.costs import is_free
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import plan_episodes
 from halo_forge.runs.identity import problem_hashes
+from halo_forge.runs.likely_time import seconds_per_sample
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.planning import Workload
 from halo_forge.runs.stored_run import StoredRun
@@ -52,6 +54,13 @@ class Planner:
         workload = self.workload(problems)
         plan = workload.plan(f"{request.name} on {problems.name}", request.output, engine, stored)
         plan = replace(plan, episodes=self.episodes(plan.samples - plan.generated), dates=problems.period)
+        if (
+            is_free(request.source)
+            and request.source.engine != "scripted"
+            and (missing := plan.samples - plan.generated)
+        ):
+            pace = seconds_per_sample(request, problems.name)
+            plan = replace(plan, is_local=True, likely_seconds=None if pace is None else pace * missing)
         return with_typical_usage(plan, workload)
 
     def episodes(self, remaining: int) -> EpisodePlan | None:

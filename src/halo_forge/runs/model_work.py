@@ -34,6 +34,7 @@ from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.solvers.episodes import probe
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import JudgedSample, RunStore, Scope
+from halo_forge.store.order import SampleOrder
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.reopening import stored_samples
 from halo_forge.tasks.shell import AgentWorkspaces
@@ -80,6 +81,7 @@ class ModelWork(RunWork):
         settings = judging.added_to(replace(request.settings(), model=model.identity()))
         requested, changes = _compared_with_stored(model, request.stored_settings(settings, judging.problems))
         judgeable = {problem.id for problem in problems.problems if problem.fault is None}
+        order = SampleOrder.of(judgeable, spec.samples_each, shares_prompts=spec.max_time is None)
         return cls(
             judging=judging,
             settings=replace(settings, shard=request.chosen.shard_settings),
@@ -90,6 +92,7 @@ class ModelWork(RunWork):
             wanted=spec.samples_each * len(problems.problems),
             total=spec.samples_each * len(judgeable),
             draws_more=quotas is not None,
+            order=order if quotas is None else None,
             prices=request.prices,
             model=model,
             problems=problems,
@@ -106,20 +109,25 @@ class ModelWork(RunWork):
             return self._generate(session)
 
     def _generate(self, session: Session) -> WorkDone:
-        generation = Generation(self.model, self.judging, self.problems, self.changes, session)
-        with session.noting_kept_work():
+        generation = Generation(self.model, self.judging, self.problems, self.changes, session, self.order)
+        scope, failure, limit = self.judgeable, None, session.limit
+        with session.noting_kept_work(), limit.ending_quietly():
             if self.quotas is None:
-                scope, failure = self.judgeable, generation.draw(self.judgeable)
+                failure = generation.draw(scope)
             else:
                 scope, failure = generation.draw_rounds(self.quotas)
-        if self.model.request.spec.max_tries > 1 and failure is None:
-            with noting_a_stop(session.listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {session.hint}"):
+        if self.model.request.spec.max_tries > 1 and failure is None and not limit.is_reached:
+            with (
+                noting_a_stop(session.listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {session.hint}"),
+                limit.ending_quietly(),
+            ):
                 failure = generation.try_again(scope)
 
         model = generation.model.description(session.store)
-        if failure is None and self._cannot_finish(generation.model, session.store):
+        if failure is None and not limit.is_reached and self._cannot_finish(generation.model, session.store):
             model = replace(model, cannot_continue=True)
-        return WorkDone(model, failure, tuple(self.caveats(session.store)))
+        has_time_limit = failure is None and self.model.request.spec.max_time is not None
+        return WorkDone(model, failure, tuple(self.caveats(session.store)), has_time_limit=has_time_limit)
 
     def _cannot_finish(self, model: OpenedModel, store: RunStore) -> bool:
         """Whether the run has cut answers that a higher limit would not finish. The result's advice depends on that."""

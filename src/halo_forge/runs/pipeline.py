@@ -207,16 +207,21 @@ class Pipeline:
 
 
 def missing_requests(problems: Iterable[Problem], samples: int, store: RunStore) -> Iterator[GenerationRequest]:
-    """The samples that still have to be generated, as ranges of consecutive indices, and each cut one by itself."""
+    """The samples that still have to be generated, problem by problem; see `missing_among`."""
     for problem in problems:
-        # Check `waiting_keys` first: another thread may move a sample from there to `judged_keys` between the checks.
-        keys = ((problem.id, index) for index in range(samples))
-        for is_stored, group in groupby(keys, lambda key: key in store.waiting_keys or key in store.judged_keys):
-            if is_stored:
-                continue
-            for cut, same_start in groupby(group, store.cut.get):
-                indices = [index for _, index in same_start]
-                yield GenerationRequest(problem, indices[0], len(indices), cut)
+        yield from missing_among(problem, range(samples), store)
+
+
+def missing_among(problem: Problem, indices: range, store: RunStore) -> Iterator[GenerationRequest]:
+    """Those of these samples that are not stored, as ranges of consecutive indices, and each cut one by itself."""
+    # Check `waiting_keys` first: another thread may move a sample from there to `judged_keys` between the checks.
+    keys = ((problem.id, index) for index in indices)
+    for is_stored, group in groupby(keys, lambda key: key in store.waiting_keys or key in store.judged_keys):
+        if is_stored:
+            continue
+        for cut, same_start in groupby(group, store.cut.get):
+            missing = [index for _, index in same_start]
+            yield GenerationRequest(problem, missing[0], len(missing), cut)
 
 
 def generate_missing(

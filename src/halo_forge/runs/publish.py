@@ -25,9 +25,10 @@ from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import instance_ids, official_files, official_folder
 from halo_forge.runs.outputs import Outputs, result_name, write_file
 from halo_forge.runs.spec import RunSpec
-from halo_forge.store import RunFiles, RunStore, Scope
+from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.lines import encode_line, intact_lines
+from halo_forge.store.order import SampleOrder
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject, Prices
@@ -42,7 +43,13 @@ _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were no
 
 
 def mark_unfinished(
-    store: RunStore, problems: ProblemSet, run: JSONObject, requested_samples: int, spec: RunSpec, prices: Prices | None
+    store: RunStore,
+    problems: ProblemSet,
+    run: JSONObject,
+    requested_samples: int,
+    spec: RunSpec,
+    prices: Prices | None,
+    order: SampleOrder | None = None,
 ) -> None:
     """Store what `benchmark report` needs to show the run before it has a result."""
     lines = list(map(to_stored, problems.problems))
@@ -51,7 +58,7 @@ def mark_unfinished(
         store.write_problems(lines)
     facts = tuple(map(ProblemFacts.of, problems.problems))
     metrics = tuple(spec.metrics)
-    store.write_pending(PendingResult(without_home(run), facts, requested_samples, spec.ks, metrics, prices))
+    store.write_pending(PendingResult(without_home(run), facts, requested_samples, spec.ks, metrics, prices, order))
 
 
 def deliver(
@@ -91,7 +98,7 @@ def deliver(
     elif failure is not None:
         listener(Note(f"{STOPPED_EARLY_NOTE}{failure}; {advice}", kind=NoteKind.STOPPED_EARLY))
     if result.total_unscored:
-        scope = Scope({problem.id for problem in problems.problems}, result.run_record.samples)
+        scope = result.scope({problem.id for problem in problems.problems})
         stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))
         errors = (judged.verdict.detail for _, judged in stored if judged.verdict.score is None)
         reasons = Counter(detail.partition("\n")[0] for detail in errors).most_common()
@@ -129,7 +136,7 @@ def publish(
         atomic_write(outputs.sample_results, (f"{json.dumps(line)}\n".encode() for line in without_nan))
         listener(Note(f"results of each sample: {outputs.sample_results}"))
     track_result(result, trackers, listener, cancel)
-    if outputs.page is not None:
+    if outputs.page is not None and (result.total or not result.ended_at_time_limit):
         write_page(outputs.page, Path(result.path), listener)
 
 

@@ -14,9 +14,9 @@ import inspect
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import fields, replace
-from datetime import date
+from datetime import date, timedelta
 from os.path import expanduser
-from typing import Annotated, Any, ClassVar, Literal, Self
+from typing import Annotated, Any, ClassVar, Literal, Self, cast
 
 from pydantic import AfterValidator, Field, field_validator, model_validator
 
@@ -42,6 +42,7 @@ from halo_forge.runs.fields import (
     at_least,
     between,
     check_trackers,
+    parse_duration,
     parse_engine_options,
     parse_flags,
     parse_keys,
@@ -69,6 +70,7 @@ GAP_LIMITS = (ONE_LINE_MAX_TOKENS, GAP_MAX_TOKENS)  # both defaults of fill-in-t
 DEFAULT_KS = (1, 5, 10)
 PRICE_SETTINGS = ("price_in", "price_out", "price_cached", "price_cache_write")
 _PRICE = allowed(lambda price: 0 <= price <= 1e9, "give US dollars for a million tokens, 0 to 1e9", "is not valid")
+_DURATION = allowed(lambda seconds: 0 < seconds <= 1e8, "give a time above 0, up to 1000d")
 _VALID_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
 _AS_DAY = parsed_by(lambda day: f"{day:%Y-%m-%d}" if isinstance(day, date) else str(day))  # TOML has dates too
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
@@ -91,7 +93,7 @@ _NOT_FOR_FUNCTIONS = (
     "concurrency",
     "gpus",
 )
-_NOT_REPEATED = ("output", "fresh", "rejudge", "retry_refused", "html", "track", "workers")
+_NOT_REPEATED = ("output", "fresh", "rejudge", "retry_refused", "html", "track", "workers", "max_time", "answers")
 _CONVERTED_FIELDS = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
@@ -228,6 +230,7 @@ class RunSettings(_WithControls, frozen=True):
     header: Annotated[Mapping[str, str], parsed_by(parse_headers), Field(repr=False)] = {}
     concurrency: Annotated[int | None, between(1, 1024)] = None
     max_cost: Annotated[float | None, allowed(lambda usd: 0 <= usd <= 1e9, "give US dollars, 0 to 1e9")] = None
+    max_time: Annotated[float | str | timedelta | None, parsed_by(parse_duration), _DURATION] = None
     gpus: Gpus = None
     model_name: str | None = None
     rejudge: bool = False
@@ -318,6 +321,16 @@ class RunSettings(_WithControls, frozen=True):
     def feedback_kind(self) -> Feedback:
         """What the model is told before a later try."""
         return Feedback.ERRORS if self.feedback is None else Feedback(self.feedback)
+
+    @property
+    def max_seconds(self) -> float | None:
+        """``max_time``, which validation has converted."""
+        return cast("float | None", self.max_time)
+
+    @property
+    def first_answers(self) -> int | None:
+        """How far into its order this session generates, if a suite runs it in rounds."""
+        return None
 
     @property
     def samples_each(self) -> int:

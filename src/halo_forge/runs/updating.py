@@ -33,6 +33,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.identity import started_run
+from halo_forge.store.order import SampleOrder
 from halo_forge.store.ownership import read_document
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.resume import peek
@@ -125,8 +126,14 @@ class UpdateWork(RunWork):
         else:
             wanted, total = samples * len(scope.problems), samples * len(judgeable.problems)
 
+        order = None
+        if samples is not None and (counted := earlier.beginning) is not None:
+            shares_prompts = counted.gap.round_end > counted.gap.round_start + 1
+            order = SampleOrder.of(judgeable.problems, samples, shares_prompts=shares_prompts)
+
         return cls(
             judging=judging,
+            order=order,
             settings=judging.added_to(replace(run, samples=samples)),
             outputs=Outputs.declared(spec, files.result, problems.problems),
             resumption=Resumption(files.result, requested, spec, problems),
@@ -148,12 +155,17 @@ class UpdateWork(RunWork):
             judge_all(self.judging, store, counts, RemainingWork(backlog, None), session.listener, session.cancel)
 
         notes = []
-        if missing := self.total - self.judgeable.count(store.judged_keys):
+        if (missing := self.total - self.judgeable.count(store.judged_keys)) and self.order is None:
             what = pluralise(missing, "sample needs", "samples need")
             notes.append(Note(f"note: {what} the model, as after add-to-prompt; repeat the command that made the run"))
 
         caveats = tuple(caveat for caveat in self.earlier.caveats if caveat_kind(caveat.kind).is_about_model)
-        return WorkDone(self.description(store), caveats=caveats, notes=tuple(notes))
+        return WorkDone(
+            self.description(store),
+            caveats=caveats,
+            notes=tuple(notes),
+            has_time_limit=bool(self.earlier.ended_at_time_limit),
+        )
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         samples = self.scope.samples

@@ -14,7 +14,9 @@ from halo_forge.runs.counts import Counts
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.outputs import Outputs
 from halo_forge.runs.resume import Resumption
+from halo_forge.runs.time_limit import TimeLimit
 from halo_forge.store import JudgedSample, RunStore, Scope
+from halo_forge.store.order import SampleOrder
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.running import UnfinishedAnswers
 from halo_forge.types import Caveat, JSONObject, Prices
@@ -34,8 +36,12 @@ class Session:
     counts: Counts
     monitor: AbstractContextManager[None]
     listener: Listener
-    cancel: threading.Event
+    limit: TimeLimit
     hint: str
+
+    @property
+    def cancel(self) -> threading.Event:
+        return self.limit.stop_working
 
     def noting_kept_work(self) -> AbstractContextManager[None]:
         """If the user stops the run within this context, say what is kept."""
@@ -61,6 +67,7 @@ class WorkDone:
         failure: why generating ended early, if it did.
         model_names: for SWE-bench predictions from a file, the model's name for each problem id.
         notes: shown after the result.
+        has_time_limit: whether that is why samples may be missing.
     """
 
     model: ModelRecord
@@ -68,6 +75,7 @@ class WorkDone:
     caveats: tuple[Caveat, ...] = ()
     model_names: Mapping[str, str] | None = None
     notes: tuple[Note, ...] = ()
+    has_time_limit: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,6 +88,7 @@ class RunWork(ABC):
         judgeable: `scope` without the problems that cannot be judged.
         wanted, total: the number of samples in `scope`, and in `judgeable`.
         draws_more: whether the run stores samples beyond `scope`, as a training does.
+        order: in which a model generates the samples of `judgeable`. A file and a training have none.
     """
 
     judging: Judging
@@ -92,6 +101,7 @@ class RunWork(ABC):
     total: int
     prices: Prices | None
     draws_more: bool = False
+    order: SampleOrder | None = None
 
     @abstractmethod
     def description(self, store: RunStore) -> ModelRecord:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge.store.lines import decode_as
+from halo_forge.store.order import SampleOrder
 from halo_forge.types import JSONObject, Language, LimitOverrides, Prices, Problem, TestStyle
 
 
@@ -69,6 +70,7 @@ class PendingResult:
         run: the result's ``run`` section.
         wanted: the number of requested samples; ``None`` for a run of a release that did not store it.
         metrics: the names of the metrics besides pass@k.
+        order: that of the samples, if a model generates them.
     """
 
     run: JSONObject
@@ -77,6 +79,7 @@ class PendingResult:
     ks: tuple[int, ...] = (1,)
     metrics: tuple[str, ...] = ()
     prices: Prices | None = None
+    order: SampleOrder | None = None
 
 
 def read_pending(path: Path) -> PendingResult | None:

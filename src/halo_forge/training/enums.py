@@ -8,6 +8,7 @@ from halo_forge import _compat
 
 NOT_FOR_RAFT = {
     "shard": "a training needs the samples of all problems",
+    "max_time": "a training needs all samples of a cycle; stop it at any time, and the same command resumes it",
     "model_name": "results are named after the base model and the cycles",
     "concurrency": "a server's model cannot be trained; a teacher takes it with --teacher-option",
     "header": "a server's model cannot be trained; a teacher takes it with --teacher-option",

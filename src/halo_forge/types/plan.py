@@ -84,6 +84,8 @@ class RunPlan:
         inferred_languages: the languages of the problems whose file states none.
         dates: the first and the last day of the problems' contests.
         likely_cost: a rough range in US dollars, at `prices`.
+        is_local: whether the user's own machine generates, so that a run costs time.
+        likely_seconds: how long that will take, if an earlier run shows it.
     """
 
     title: str
@@ -109,6 +111,8 @@ class RunPlan:
     dates: tuple[str, str] | None = None
     prices: Prices | None = None
     likely_cost: tuple[float, float] | None = None
+    is_local: bool = False
+    likely_seconds: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,8 +44,8 @@ URL#NAME, and gets OPENAI_API_KEY.
 Run the same command again to resume a run that was stopped. Samples that exist are not generated again. While it
 runs, benchmark report RESULT shows how far it is.
 
-Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 something could not be judged,
-130 stopped.
+Exit status: 0 every sample was judged or --max-time is over, 2 a mistake in the command or its files, 3 something
+could not be judged, 130 stopped.
 """
 
 
@@ -59,6 +59,7 @@ class RunOptions(AllGroups):
         "greedy",
         "limit",
         "max_tokens",
+        "max_time",
         "agent",
         "output",
         "html",
@@ -80,6 +81,7 @@ class SuiteOptions(AllGroups):
     \b
     Examples:
       halo-forge benchmark suite -m "ollama:*" -p humaneval --samples 1
+      halo-forge benchmark suite -m "ollama:*" -p livecodebench:v6 --max-time 8h
       halo-forge benchmark suite -m ollama:qwen3-coder -m openai:gpt-6-luna \\
           -p humaneval --samples 1 --max-cost 2 --html best.html
       halo-forge benchmark suite suite.toml
@@ -88,11 +90,11 @@ class SuiteOptions(AllGroups):
 
     Run the same command again to resume the suite, or after adding a model or a benchmark. What is complete is kept.
 
-    Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3 a run failed or could not be
-    judged, 130 stopped.
+    Exit status: 0 every run is complete or --max-time is over, 2 a mistake in the command or its files, 3 a run failed
+    or could not be judged, 130 stopped.
     """
 
-    COMMON = ("model", "prompts", "samples", "limit", "max_cost", "output", "html", "dry_run")
+    COMMON = ("model", "prompts", "samples", "limit", "max_time", "max_cost", "output", "html", "dry_run")
     LEFT_OUT: ClassVar = {"model_name": "a suite's file names its models"}
 
     context: typer.Context  # for `typed_options`

@@ -101,7 +101,7 @@ def _update(before: Result, settings: Mapping[str, Any]) -> int:
         after = execute(spec, display, cancel)
 
     old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
-    rest = ", and not complete" if after.is_partial else ""
+    rest = ", and not complete" if after.missing else ""
     out().print(f"{quote_path(after.path)}: pass@1 was {old}, and is {new}{rest}", soft_wrap=True)
     return _exit_status(after)
 
@@ -129,7 +129,7 @@ def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
 
 
 def _exit_status(result: Result) -> int:
-    return NOT_DONE if result.total_missing or result.total_unscored else 0
+    return 0 if result.is_done else NOT_DONE
 
 
 def _print_result(

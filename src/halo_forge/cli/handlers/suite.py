@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import CheckpointsOptions, SuiteOptions
 from halo_forge.cli.printing import note_sampled_gain, print_comparison
 from halo_forge.cli.terminal import err, out, print_plan, with_progress
-from halo_forge.cli.typer_adapter import given_options, typed_options
+from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
 from halo_forge.errors import UserError, option_of
 from halo_forge.report.progress import Display
 from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve, plan_curve
 from halo_forge.runs.experiments.suite import plan_suite, run_suite
 from halo_forge.runs.experiments.suite_file import Suite, read_suite, suite_of
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import PRICE_SETTINGS, RunSpec
+from halo_forge.types.events import Note
 
-_FOR_WHOLE_SUITE = {"output", "html", "fresh", "rejudge", "max_cost"}
+_FOR_WHOLE_SUITE = {"output", "html", "fresh", "rejudge", "max_cost", "max_time"}
 
 
 def measure_suite(options: SuiteOptions) -> int:
@@ -27,6 +29,7 @@ def measure_suite(options: SuiteOptions) -> int:
         fresh=options.fresh,
         rejudge=options.rejudge,
         max_cost=options.max_cost,
+        max_time=options.max_time,
     )
     if options.dry_run:
         return print_plan(with_progress(plan_suite, suite), as_json=options.as_json)
@@ -41,6 +44,7 @@ def measure_suite(options: SuiteOptions) -> int:
 def _suite(options: SuiteOptions) -> Suite:
     settings = typed_options(given_options(options, RunSpec.model_fields.keys() - _FOR_WHOLE_SUITE), options.context)
     if options.file is None:
+        _check_repeats(options, settings)
         return suite_of(settings.pop("model", ()), settings.pop("prompts", ()), settings)
 
     if "model" in settings and not options.file.endswith(".toml"):
@@ -48,6 +52,21 @@ def _suite(options: SuiteOptions) -> Suite:
     if settings:
         raise UserError(f"{option_of(next(iter(settings)))}: the options of benchmark run belong in the suite's file")
     return read_suite(options.file)
+
+
+def _check_repeats(options: SuiteOptions, settings: Mapping[str, object]) -> None:
+    """An option after each of several models looks as if it were that model's, but only its last value counts."""
+    repeated = sorted(
+        name for name in repeated_options(options.context) if name and not isinstance(settings.get(name), list | tuple)
+    )
+    if len(options.model or ()) < 2 or not repeated:
+        return
+    advice = "give each model its own in a suite's file (halo-forge manual suites)"
+    if prices := [name for name in repeated if name in PRICE_SETTINGS]:  # a wrong one would break --max-cost
+        raise UserError(f"{option_of(prices[0])} is given several times, and applies to all models; {advice}")
+    Display(err())(
+        Note.warning(f"the last {' and the last '.join(map(option_of, repeated))} applies to all models; {advice}")
+    )
 
 
 def measure_folder(options: CheckpointsOptions) -> int:

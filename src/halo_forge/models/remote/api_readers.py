@@ -13,7 +13,7 @@ from typing import Any
 
 from halo_forge.models.messages import as_object
 from halo_forge.models.remote.failures import BrokenStream, count_in, reports_loop
-from halo_forge.models.remote.token_counts import read_usage
+from halo_forge.models.remote.token_counts import read_seconds, read_usage
 from halo_forge.models.remote.tool_calls import CallReader
 from halo_forge.models.wire import anthropic, responses
 from halo_forge.models.wire.chat import THINKING_BLOCK_FIELDS, EchoReader
@@ -83,6 +83,7 @@ class PartialReply:
     usage: JSONObject = field(default_factory=dict)
     model: object = None
     provider: object = None
+    seconds: float | None = None  # for which the server says that it has worked on the request
     message: anthropic.MessageReader | None = None  # the events of the Messages API, for `finish_message`
     streamed_items: list[JSONObject] = field(default_factory=list)  # the finished items of the Responses API
 
@@ -100,6 +101,8 @@ def read_event(reply: PartialReply, event: JSONObject, max_tokens: int) -> None:
     reply.model = body.get("model") or reply.model
     reply.provider = body.get("provider") or reply.provider
     reply.usage = as_object(body.get("usage")) or reply.usage
+    if "timings" in body:
+        reply.seconds = read_seconds(body["timings"])
 
     if reports_loop(body):  # Ollama has aborted an answer that repeats one token, in any of its APIs
         reply.answers[0].reason = REPETITION
@@ -168,6 +171,8 @@ def _read_ollama(reply: PartialReply, event: JSONObject) -> None:
     answer.reason = event.get("done_reason") or ("stop" if event["done"] else None)
     if event["done"]:
         reply.usage = {"prompt_tokens": event.get("prompt_eval_count"), "completion_tokens": event.get("eval_count")}
+        if (nanoseconds := count_in(event, "eval_duration")) is not None:  # "total_duration" includes the queue
+            reply.seconds = (nanoseconds + (count_in(event, "prompt_eval_duration") or 0)) / 1e9
 
 
 def delta_of(event: JSONObject) -> JSONObject:

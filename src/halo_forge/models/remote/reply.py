@@ -33,7 +33,7 @@ from halo_forge.models.remote.failures import AnswerFailed, BrokenStream, EmptyA
 from halo_forge.models.remote.plain_events import PlainEvent
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
-from halo_forge.models.remote.token_counts import read_timings, read_usage
+from halo_forge.models.remote.token_counts import read_seconds, read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, JSONObject
 from halo_forge.types.thinking import THINK, has_unfinished_thinking, thinks
@@ -83,7 +83,7 @@ class Choice:
     may_continue: bool = False  # whether a quota caused that, which bounds one request and not the whole answer
     had_no_limit: bool = False  # whether the server's default may have caused that, as the request stated no limit
     error_if_cut: str | None = None  # if our guess of a quota caused that, the error for an answer that stays cut
-    seconds: float | None = None  # from sending its request to the end of the reply
+    seconds: float | None = None  # by the server's own timing, or else from sending the request to the reply's end
     concurrency: int = 1  # how many requests were allowed to run
 
     @property
@@ -252,6 +252,7 @@ class ReplyReader:
             model=_clean_name(self._received.model),
             provider=_clean_name(self._received.provider),
             at_end_of_context=answer.reason in _END_OF_CONTEXT,
+            seconds=read_seconds(self._timings) if self.is_done else self._received.seconds,
         )
         if self.has_tools:
             echo = answer.other_echo or answer.chat_echo.finish(text, reasoning)

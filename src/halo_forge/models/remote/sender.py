@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
@@ -79,7 +80,7 @@ class Sender:
                 opening = self.opened_thinking.known if self.fmt.style is PromptStyle.CHAT else None
                 reader.report = StreamReport(request, booking.id, opening.marks.opening if opening else "", held_back)
             choices = await self._post(request, body, reader, booking)
-            seconds = round(booking.seconds, 4)
+            seconds = round(min(booking.seconds, choices[0].seconds or math.inf), 4)  # without the wait in its queue
             is_short = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
             if (tokens := choices[0].usage.completion) and not (is_test or is_short):
                 self.spending.note_answer(booking, tokens)

@@ -38,6 +38,13 @@ def read_timings(timings: object) -> Usage:
     )
 
 
+def read_seconds(timings: object) -> float | None:
+    """The time for the prompt and the answer in llama-server's ``timings``."""
+    parts = [as_object(timings).get(name) for name in ("prompt_ms", "predicted_ms")]
+    known = [part for part in parts if isinstance(part, int | float) and 0 <= part < 1e12]
+    return sum(known) / 1000 if len(known) == len(parts) else None
+
+
 def _token_counts(usage: JSONObject) -> tuple[int | None, int | None, int | None]:
     """(Prompt tokens, generated tokens including reasoning, reasoning tokens)."""
     prompt = count_in(usage, "prompt_tokens", "input_tokens")

@@ -90,6 +90,8 @@ def _state(result: Result) -> Cell:
     if result.unfinished is not None:
         state, _, progress = str(result.unfinished).partition(", ")
         return Cell(state, progress, "leading")
+    if result.ended_at_time_limit and result.beginning and not result.total_unscored:
+        return Cell("at its time limit", f"{result.total} of {pluralise(result.beginning.set_size, 'problem')}")
     if without_verdict := result.total_missing + result.total_unscored:
         return Cell("not complete", f"{without_verdict:,} without a verdict", "worse")
     lost = len(lost_trials(result))

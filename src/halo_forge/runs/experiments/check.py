@@ -21,6 +21,7 @@ from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, picklable
 from halo_forge.runs.digests import verdict_digest
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
+from halo_forge.runs.experiments.contenders import earlier_runs
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.failing_references import warnings_about_set
 from halo_forge.runs.fields import SCRIPTED
@@ -28,8 +29,10 @@ from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.judging import Judging, open_judging
 from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.model_request import ModelRequest
+from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.precision import least_precise
 from halo_forge.runs.spec import JudgingSettings, RunSpec
+from halo_forge.store import RunFiles
 from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
@@ -45,6 +48,7 @@ _NOT_DIGESTED = (
     "cluster",
     "concurrency",
     "max_cost",
+    "max_time",
     "gpus",
     "header",
     "hardware_metrics",
@@ -79,6 +83,7 @@ class CheckedRuns:
     digests: dict[str, str]
     judges: dict[str, JSONObject]  # for each title, what the run would record about its judge
     kept: dict[str, Result | None]  # for each title, its `CheckRequest.kept_result`
+    earlier: dict[str, list[RunFiles]]  # for each title of a suite, the runs elsewhere that may have its samples
 
 
 def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
@@ -100,6 +105,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
     digests, judges, runs, kept_results = {}, {}, {}, {}
+    earlier: dict[str, list[RunFiles]] = {title: [] for title in specs}
     notes: list[str] = []
     precisions: dict[Path, list[Precision]] = {}  # by the folder of the results, of which each benchmark has one
     for titles in titles_by_benchmark.values():
@@ -120,6 +126,8 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     asked.check(judging)
                     digests[title] = _digest(spec, judging, asked.settings().sampling.to_json())
                     kept = None if request.kept_result is None else request.kept_result(asked, judging, digests[title])
+                    if request.kept_result is not None and kept is None and not (spec.fresh or callable(spec.model)):
+                        earlier[title] = earlier_runs(safe_name(asked.source.name), spec, judging.problems)
                     problems = judging.problems if kept is None else _measured(judging.problems, kept)
                     planner = Planner(asked)
                     workload = planner.workload(problems)
@@ -134,7 +142,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 precision = workload.precision(chosen.problems.name, request.alpha)
                 precisions.setdefault(output.parent, []).append(precision)
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())), tuple(notes))
-    return CheckedRuns(plan, digests, judges, kept_results)
+    return CheckedRuns(plan, digests, judges, kept_results, earlier)
 
 
 def _measured(problems: ProblemSet, result: Result) -> ProblemSet:

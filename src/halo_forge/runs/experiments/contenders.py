@@ -1,6 +1,7 @@
 """The two kinds of contender in ``benchmark decide``: a model that is sampled in stages, or a stored result.
 
-Each leaves an ordinary result in the decision's folder. Files outside that folder are only read.
+Each leaves an ordinary result in the decision's folder. Files outside that folder are only read. A suite's runs are
+sampled models too.
 """
 
 from __future__ import annotations
@@ -59,7 +60,8 @@ class SampledModel:
     Attributes:
         spec: the model's run, whose ``output`` is in the decision's folder.
         earlier: runs that may have the same model and settings. The samples of the first that does are reused.
-        max_cost: what the other model has left of the spending limit.
+        max_cost, max_time: what is left of the limits for the next stage.
+        kind: the class of the settings that each run gets.
     """
 
     name: str
@@ -69,6 +71,8 @@ class SampledModel:
     earlier: Sequence[RunFiles]
     problems: Sequence[Problem]  # those of all stages
     max_cost: float | None = None
+    max_time: float | None = None
+    kind: type[RunSpec] = StageSpec
     _has_started: bool = field(default=False, init=False)  # whether a stage has come as far as sampling and judging
     _is_copy: bool = field(default=False, init=False)
 
@@ -81,11 +85,15 @@ class SampledModel:
     def result(self, ids: Sequence[str], samples: int) -> Result:
         """Run the model until each problem in `ids` has `samples` samples. Only missing samples are generated."""
         with id_file(ids) as only:
-            settings = self.spec.given() | {"only": only, "samples": samples, "max_cost": self.max_cost}
-            if self._has_started:
-                execute = self._resume_with_current_verdicts if self._is_copy else self._execute
-                return execute(settings | _LATER_STAGE_OVERRIDES)
-            return self._reuse_earlier_run(settings) or self._execute(settings)
+            return self.run(only=only, samples=samples, max_time=self.max_time)
+
+    def run(self, **changes: Any) -> Result:
+        """Run one stage, whose settings differ from `spec` by `changes`."""
+        settings = self.spec.given() | {"max_cost": self.max_cost} | changes
+        if self._has_started:
+            execute = self._resume_with_current_verdicts if self._is_copy else self._execute
+            return execute(settings | _LATER_STAGE_OVERRIDES)
+        return self._reuse_earlier_run(settings) or self._execute(settings)
 
     def _reuse_earlier_run(self, settings: dict[str, Any]) -> Result | None:
         """Resume a copy of the first earlier run that fits; ``None`` if none does, or the model has a run already."""
@@ -133,11 +141,12 @@ class SampledModel:
         return self._execute(settings | {"rejudge": True})
 
     def _execute(self, settings: dict[str, Any]) -> Result:
-        return execute_in_child(StageSpec(**settings), self._forward_event, self.cancel)
+        return execute_in_child(self.kind(**settings), self._forward_event, self.cancel)
 
     def _forward_event(self, event: Event) -> None:
         self._has_started |= isinstance(event, Progress)
-        is_outdated_soon = isinstance(event, Note) and event.kind in (NoteKind.PARTIAL_RUN, NoteKind.OLD_VERDICTS)
+        is_about_stage = isinstance(event, Note) and event.kind in (NoteKind.PARTIAL_RUN, NoteKind.OLD_VERDICTS)
+        is_outdated_soon = is_about_stage and self.kind is StageSpec
         is_repeated = isinstance(event, Note) and event.kind is NoteKind.READING and self._has_started
         if not (is_outdated_soon or is_repeated):  # the first kinds are only about one stage
             self.listener(event)

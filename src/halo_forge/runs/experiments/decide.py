@@ -35,7 +35,7 @@ from halo_forge.comparison.interim import (
 )
 from halo_forge.comparison.lost_samples import asked_problems, lost_extremes
 from halo_forge.comparison.statistics import group_means, score_gaps
-from halo_forge.errors import HOW_TO_RESUME, EngineError, TooFewProblems, UserError, pluralise, quote_path
+from halo_forge.errors import HOW_TO_RESUME, EngineError, TimeIsUp, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.base import is_url
 from halo_forge.models.registry import find_model
 from halo_forge.problems import ProblemSet
@@ -65,6 +65,7 @@ from halo_forge.runs.precision import half_width, least_precise, smallest_differ
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import stored_default_limit, stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
+from halo_forge.runs.time_limit import Deadline
 from halo_forge.store.files import is_special_file
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
@@ -106,8 +107,10 @@ def decide(
         UserError: a run cannot start, or the two are not comparable.
         TooFewProblems: no answers could settle the question. Nothing was sampled.
         EngineError: too many samples are missing or have no verdict. Finished samples are kept.
+        TimeIsUp: ``max_time`` has ended before the first look. After that, it ends the decision as undecided.
         Cancelled: `cancel` was set.
     """
+    deadline = Deadline(settings.max_seconds)
     design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
     question, planned = design.question, design.looks
     sampled = [side for side in design.sides if isinstance(side, SampledModel)]
@@ -120,22 +123,17 @@ def decide(
             model.start_over()
 
     evidence: list[Evidence] = []
+    is_out_of_time = False
     for number, look in enumerate(planned, 1):
-        size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
-        results: list[Result] = []
-        for role, side in zip(("baseline", "candidate"), design.sides, strict=True):
-            listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
-            if isinstance(side, SampledModel):
-                side.max_cost = costs.remaining_limit(side.spec, settings.max_cost, (one.spec for one in sampled))
-            result = side.result(design.ids[: look.problems], look.samples)
-            if settings.model_name:  # `side.name` is made safe for files
-                renamed = replace(result.run_record.model, name=settings.model_name[len(results)])
-                result = result.with_run(replace(result.run_record, model=renamed))
-            results.append(_save_with_looks(result, role, question, planned, number))
-            if settings.max_cost is not None:
-                listener(Note(costs.total_text(settings.max_cost, (one.spec for one in sampled))))
-            if isinstance(side, SampledModel):  # a stored result was checked as a whole
-                _check_complete(result)
+        if (sampled_now := _results_at(number, design, settings, deadline, listener)) is None:
+            if not evidence:
+                raise TimeIsUp(f"no decision: --max-time is over before the first look; {HOW_TO_RESUME}")
+            # The files get the results of the last whole look again, which takes no model.
+            results = _results_at(number - 1, design, settings, Deadline(None), ignore) or []
+            is_out_of_time = True
+            break
+
+        results = sampled_now
         problem_ids = _comparable_problems(results)
         scored = results if settings.max_tries == 1 else [AfterTries.of(one, settings.max_tries) for one in results]
         baseline, candidate = (sample_counts(result, problem_ids) for result in scored)
@@ -151,14 +149,43 @@ def decide(
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     more_problems = None  # an estimate of how many further problems would settle the question
     last = evidence[-1]
-    if not (question.is_settled(last.low, last.high) or last.depends_on_cut or last.depends_on_lost):
+    if not (is_out_of_time or question.is_settled(last.low, last.high) or last.depends_on_cut or last.depends_on_lost):
         gaps = group_means(score_gaps(candidate, baseline, 1), groups)
         more_problems = margin.more_problems(gaps, comparison.pairs[0], settles, planned[-1].alpha)
-    decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
+    decision = Decision(question, planned, tuple(evidence), comparison, more_problems, is_out_of_time)
     write_file(design.folder / DECISION_FILE, encode_document(to_json(decision)))
     if design.page is not None:
         write_comparison_page(design.page, comparison, listener)
     return decision
+
+
+def _results_at(
+    number: int, design: _Design, settings: DecideSettings, deadline: Deadline, listener: Listener
+) -> list[Result] | None:
+    """Sample both models for a look, and save their results; ``None`` if the time ends first."""
+    look, sampled = design.looks[number - 1], [side.spec for side in design.sides if isinstance(side, SampledModel)]
+    size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
+    results: list[Result] = []
+    for role, side in zip(("baseline", "candidate"), design.sides, strict=True):
+        if deadline.has_passed():
+            return None
+        listener(Note(f"look {number} of {len(design.looks)}, {size}: {side.name}"))
+        if isinstance(side, SampledModel):
+            side.max_cost = costs.remaining_limit(side.spec, settings.max_cost, sampled)
+            side.max_time = None if (left := deadline.seconds_left) is None else max(left, 0.001)
+        result = side.result(design.ids[: look.problems], look.samples)
+        if result.ended_at_time_limit:
+            return None
+
+        if settings.model_name:  # `side.name` is made safe for files
+            renamed = replace(result.run_record.model, name=settings.model_name[len(results)])
+            result = result.with_run(replace(result.run_record, model=renamed))
+        results.append(_save_with_looks(result, role, design.question, design.looks, number))
+        if settings.max_cost is not None:
+            listener(Note(costs.total_text(settings.max_cost, sampled)))
+        if isinstance(side, SampledModel):  # a stored result was checked as a whole
+            _check_complete(result)
+    return results
 
 
 def _evidence(results: Sequence[Result], judged: Sequence[str], look: Look, design: _Design) -> Evidence:

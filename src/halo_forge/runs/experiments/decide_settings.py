@@ -41,7 +41,8 @@ class DecideSettings(RunSettings, frozen=True):
 
     def run_settings(self) -> dict[str, Any]:
         """The settings that both runs get."""
-        decision_only = ("require", "margin", "max_samples", "model_name", "output", "html", "header", *PRICE_SETTINGS)
+        own = ("require", "margin", "max_samples", "max_time", "model_name", "output", "html", "header")
+        decision_only = (*own, *PRICE_SETTINGS)
         return {name: value for name, value in self.given().items() if name not in decision_only}
 
     def prices_for(self, number: int) -> dict[str, Any]:

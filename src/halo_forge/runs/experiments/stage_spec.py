@@ -1,4 +1,4 @@
-"""The settings of the runs that make up a decision, and how they differ from those of ``benchmark run``."""
+"""The settings of the runs that make up a decision or a suite, and how they differ from ``benchmark run``."""
 
 from __future__ import annotations
 
@@ -18,3 +18,13 @@ class StageSpec(RunSpec, frozen=True):
         retries_unrequested=True,  # later stages request the other samples
         doubts_other_address=True,  # a decision finds stored samples by the model's name
     )
+
+
+class RoundSpec(RunSpec, frozen=True):
+    """A run of a suite, for one round of its time: it generates only the first `answers` of its order."""
+
+    answers: int | None = None
+
+    @property
+    def first_answers(self) -> int | None:
+        return self.answers

@@ -7,7 +7,6 @@ cell that is complete and unchanged is skipped, so its model is not loaded and i
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import json
 import math
 import threading
@@ -20,47 +19,41 @@ from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard, leaderboard
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.errors import (
-    Cancelled,
-    EngineError,
-    HaloForgeError,
     ModelError,
     ResultFileError,
     SuiteFailed,
     pluralise,
-    stop_if_cancelled,
 )
-from halo_forge.models.function import ModelFunction
-from halo_forge.models.registry import SERVER
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.results.companion_files import has_its_verdicts
 from halo_forge.results.find import load_results, unfinished_run
 from halo_forge.results.revisions import has_other_revision, outdated_prompt_revision
 from halo_forge.results.schema import Result
-from halo_forge.runs.child import execute_in_child
-from halo_forge.runs.costs import remaining_limit, total_text
+from halo_forge.runs.costs import total_text
+from halo_forge.runs.experiments.cells import Cell, Cells, complete_line, title_of
 from halo_forge.runs.experiments.check import CheckedRuns, CheckRequest, check_in_child
+from halo_forge.runs.experiments.rounds import in_rounds
 from halo_forge.runs.experiments.suite_file import Suite, within
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.opening_notes import announce_shared_keys, kept_revision_note
-from halo_forge.runs.outputs import page_output, path_of, run_outputs, sample_results_output, write_file
+from halo_forge.runs.outputs import page_output, path_of, run_outputs, sample_results_output
 from halo_forge.runs.precision import ALPHA
-from halo_forge.runs.publish import track_result, write_comparison_page
+from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import start_over
 from halo_forge.runs.reuse import run_differences
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.time_limit import Deadline
 from halo_forge.store import RunFiles
 from halo_forge.store.files import is_locked
 from halo_forge.store.identity import started_run
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, head_matches, set_aside
 from halo_forge.store.record import RunRecord
-from halo_forge.types.events import Finished, Listener, Note, Planned, waiting, without_events
+from halo_forge.types.events import Listener, Planned, waiting
 from halo_forge.types.plan import DryRun
 from halo_forge.version import __version__
-
-_Cell = tuple[str, str]  # a model and a benchmark
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,10 +85,11 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
         SuiteFailed: no cell has a result. Each run has already reported its own error.
         Cancelled: `cancel` was set. Finished work is kept.
     """
+    deadline = Deadline(suite.max_seconds)
     specs = _with_common_prompts(suite.specs(), listener, former)
     page = declare_files(suite, specs)
     checked = _check(suite, specs, listener, cancel, dry_run=False)
-    announce_shared_keys((spec for cell, spec in specs.items() if checked.kept[_title(*cell)] is None), listener)
+    announce_shared_keys((spec for cell, spec in specs.items() if checked.kept[title_of(*cell)] is None), listener)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
     if suite.fresh:  # all at once, since a suite that stops is resumed without --fresh
@@ -105,30 +99,21 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
         for output in (output for result_file in former for output in run_outputs(result_file)):
             set_aside(output.path)
 
-    results, failures = {}, {}
-    for number, (cell, spec) in enumerate(specs.items(), 1):
-        title, position = _title(*cell), f"[{number}/{len(specs)}]"
-        if (stored_result := checked.kept[title]) is not None:
-            listener(Note(f"{position} {title}: complete{_unchecked_server_remark(stored_result)}"))
-            track_result(stored_result, spec.track, listener, cancel)  # a tracker may have failed last time
-            results[cell] = stored_result
-            continue
-        listener(Note(f"{position} {title}"))
-        limited = spec.model_copy(update={"max_cost": remaining_limit(spec, suite.max_cost, specs.values())})
-        result, failure = _run_cell(limited, without_events(listener, Planned, Finished), cancel)
-        if result is not None:
-            results[cell] = result
-        if failure is not None:
-            failures[cell] = failure
-            listener(Note(f"{title} failed: {failure}", alarming=True))
-        elif result is not None:  # a shard has none if none of its problems fits the context
-            _record_as_complete(suite, spec, checked.digests[title])
+    cells = Cells(suite, specs, checked, listener, cancel)
+    if suite.max_seconds is None:
+        for cell in specs:
+            if not cells.keep(cell):
+                cells.run(cell)
+    else:
+        in_rounds([cell for cell in specs if not cells.keep(cell)], deadline, cells.advance)
+    results, failures = cells.outcome()
+
     if not results:
         advice = "fix the causes above, and run the same command again" if failures else "its shard has no problem left"
         raise SuiteFailed(f"no run of the suite has a result; {advice}")
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
-    failed = (f"{_title(*cell)} failed: {why}" for cell, why in failures.items())
-    empty = (f"{_title(*cell)}: its shard has no problem left" for cell in specs if cell not in results | failures)
+    failed = (f"{title_of(*cell)} failed: {why}" for cell, why in failures.items())
+    empty = (f"{title_of(*cell)}: its shard has no problem left" for cell in specs if cell not in results | failures)
     spent = () if suite.max_cost is None else (total_text(suite.max_cost, specs.values()),)
     table = replace(table, remarks=(*failed, *empty, *spent, *table.remarks))
     if page is not None:
@@ -136,14 +121,9 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
     return SuiteResult(table, results, failures)
 
 
-def _title(model: str, benchmark: str) -> str:
-    """A cell's title, which is also its key in the check, and so has to be unambiguous."""
-    return f"{model} on {benchmark!r}" if "on" in benchmark.split() else f"{model} on {benchmark}"
-
-
 def _with_common_prompts(
-    specs: Mapping[_Cell, RunSpec], listener: Listener, former: Sequence[Path] = ()
-) -> dict[_Cell, RunSpec]:
+    specs: Mapping[Cell, RunSpec], listener: Listener, former: Sequence[Path] = ()
+) -> dict[Cell, RunSpec]:
     """If some cells were started with an earlier prompt revision, give it to the cells that have not started too."""
     unpinned_cells = [cell for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh]
     started = {cell: started_run(RunFiles.of(Path(str(specs[cell].output)))) for cell in unpinned_cells}
@@ -158,11 +138,6 @@ def _with_common_prompts(
     return {**specs, **{cell: specs[cell].model_copy(update={"prompt_revision": oldest}) for cell in new_cells}}
 
 
-def _unchecked_server_remark(result: Result) -> str:
-    """A hint for a skipped cell. Most servers' weights are not checked, as users load one model at a time."""
-    return "; if its server has other weights now, add --fresh" if result.run_record.model.engine == SERVER else ""
-
-
 def plan_suite(suite: Suite, listener: Listener, cancel: threading.Event, former: Sequence[Path] = ()) -> DryRun:
     """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
     specs = _with_common_prompts(suite.specs(), listener, former)
@@ -172,7 +147,7 @@ def plan_suite(suite: Suite, listener: Listener, cancel: threading.Event, former
     return _check(suite, specs, listener, cancel, dry_run=True).plan
 
 
-def declare_files(suite: Suite, specs: Mapping[_Cell, RunSpec]) -> Path | None:
+def declare_files(suite: Suite, specs: Mapping[Cell, RunSpec]) -> Path | None:
     """Check the files of all cells together, since one may read what another writes. Returns the report's path."""
     page = page_output(suite.shared.get("html"), suite.folder.name, creates=suite.folder)
     reads = [suite.origin] if suite.origin else []
@@ -185,46 +160,17 @@ def declare_files(suite: Suite, specs: Mapping[_Cell, RunSpec]) -> Path | None:
 
 
 def _check(
-    suite: Suite, specs: Mapping[_Cell, RunSpec], listener: Listener, cancel: threading.Event, *, dry_run: bool
+    suite: Suite, specs: Mapping[Cell, RunSpec], listener: Listener, cancel: threading.Event, *, dry_run: bool
 ) -> CheckedRuns:
     model_pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     alpha = ALPHA / model_pairs  # the strictest level of Holm's correction for comparing every pair
-    titled = {_title(*cell): spec for cell, spec in specs.items()}
+    titled = {title_of(*cell): spec for cell, spec in specs.items()}
     request = CheckRequest(titled, alpha, dry_run, partial(_kept_result, suite.folder))
     with waiting(listener, f"checking {pluralise(len(specs), 'run')}"), within(suite.origin):
         return check_in_child(request, listener, cancel)
 
 
-def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tuple[Result | None, str | None]:
-    """Run one model on one benchmark. Returns the result (``None`` if samples are missing) and any failure message."""
-    stop_if_cancelled(cancel)
-    if callable(spec.model):
-        spec = spec.model_copy(update={"model": _with_engine_errors(spec.model)})
-    try:
-        result = execute_in_child(spec, listener, cancel)
-    except Cancelled:
-        raise
-    except HaloForgeError as error:
-        return None, str(error)
-    if result.total_missing:
-        return None, f"{pluralise(result.total_missing, 'sample is', 'samples are')} missing"
-    failure = f"{pluralise(result.total_unscored, 'sample')} could not be judged" if result.total_unscored else None
-    return (result if result.total else None), failure  # `total` counts the problems with a verdict
-
-
-def _with_engine_errors(function: ModelFunction) -> ModelFunction:
-    """Wrap a model function so that its exceptions become `EngineError`, which fails only its own cell."""
-
-    def ask(messages: list[dict[str, str]]) -> str:
-        try:
-            return function(messages)
-        except Exception as error:
-            raise EngineError(f"the model's function raised {error!r}") from error
-
-    return ask
-
-
-def _by_row_name(suite: Suite, results: Mapping[_Cell, Result]) -> dict[_Cell, Result]:
+def _by_row_name(suite: Suite, results: Mapping[Cell, Result]) -> dict[Cell, Result]:
     """The results with a server's model in place of its address. Servers with the same model keep their addresses too.
 
     Each cell is named on its own, because a server may have had another model for another benchmark.
@@ -243,7 +189,7 @@ def _by_row_name(suite: Suite, results: Mapping[_Cell, Result]) -> dict[_Cell, R
     return rows
 
 
-def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard:
+def _table(results: Mapping[Cell, Result], specs: list[RunSpec]) -> Leaderboard:
     """Build a suite's leaderboard, with the metrics of all its runs, and each k that the samples allow, or else pass@1.
 
     As in ``benchmark compare``, the first try decides the ranking, and the rate after all tries is a further table.
@@ -268,7 +214,7 @@ def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_h
     if _has_other_weights(request):  # its run says so
         return None
     with contextlib.suppress(OSError, ResultFileError, IndexError):
-        is_recorded = _line_of(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes()
+        is_recorded = complete_line(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes()
         result = load_results([str(spec.output)]).results[0]
         if is_recorded or _fits_from_earlier_release(result, request, judging):
             # Without its samples, a run could not be resumed.
@@ -316,12 +262,3 @@ def _fits_from_earlier_release(result: Result, request: ModelRequest, judging: J
         and spec.prices == (result.cost.prices if result.cost and not result.cost.price_source else None)
         and not run_differences(run, now)
     )
-
-
-def _record_as_complete(suite: Suite, spec: RunSpec, inputs_hash: str) -> None:
-    file = suite.folder / COMPLETE_CELLS_FILE
-    write_file(file, _line_of(spec, inputs_hash) + (file.read_bytes() if file.exists() else b""))
-
-
-def _line_of(spec: RunSpec, inputs_hash: str) -> bytes:
-    return hashlib.sha256(inputs_hash.encode() + Path(str(spec.output)).read_bytes()).hexdigest().encode() + b"\n"

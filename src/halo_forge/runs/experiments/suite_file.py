@@ -37,6 +37,7 @@ from halo_forge.solvers.program.definition import shipped_programs
 from halo_forge.types.events import Listener, Note, ignore
 
 _KEYS = frozenset(RunSpec.model_fields) - {"samples_file", "skip_unknown", "thinking_opened"}
+_ENTRY_KEYS = _KEYS - {"max_time"}
 _SET_KEYS = ("prompts", "few_shot", "data", "train_prompts", "also_test")  # each names a problem set
 _PATH_KEYS = (
     *_SET_KEYS, "model", "teacher", "only", "train_only", "python", "agent_config", "agent_program", "cluster",
@@ -85,13 +86,26 @@ class Suite:
         with within(self.origin):
             return RunSettings(max_cost=self.shared.get("max_cost")).max_cost
 
+    @property
+    def max_seconds(self) -> float | None:
+        """The time for all runs together."""
+        with within(self.origin):
+            return RunSettings(max_time=self.shared.get("max_time")).max_seconds
+
     def with_options(
-        self, *, fresh: bool, rejudge: bool, max_cost: float | None = None, **paths: str | os.PathLike[str] | None
+        self,
+        *,
+        fresh: bool,
+        rejudge: bool,
+        max_cost: float | None = None,
+        max_time: object = None,
+        **paths: str | os.PathLike[str] | None,
     ) -> Suite:
         """A copy of the suite with a command's options. `paths` are ``output`` and ``html``; ``None`` keeps one."""
         given: dict[str, Any] = {name: expand_user_path(path) for name, path in paths.items() if path is not None}
-        if max_cost is not None:
-            given["max_cost"] = max_cost
+        given |= {
+            name: limit for name, limit in {"max_cost": max_cost, "max_time": max_time}.items() if limit is not None
+        }
         return replace(self, shared=self.shared | given, fresh=fresh, rejudge=rejudge)
 
     def cell(self, model: str, benchmark: str, *overrides: Mapping[str, Any]) -> dict[str, Any]:
@@ -218,9 +232,9 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any], *, origin: st
         shared = _parse_table(content, _KEYS, folder, "models", "benchmarks")
         if not isinstance(shared.get("output", ""), str) or not isinstance(shared.get("html", ""), str):
             raise UserError("output and html are paths; put them in quotes")
-        models = _parse_entries(raw_models, "models", "model", _KEYS - _BENCHMARK_KEYS, folder, shared)
+        models = _parse_entries(raw_models, "models", "model", _ENTRY_KEYS - _BENCHMARK_KEYS, folder, shared)
         benchmarks = _parse_entries(
-            raw_benchmarks, "benchmarks", "prompts", _KEYS - _MODEL_KEYS - _SUITE_KEYS, folder, shared
+            raw_benchmarks, "benchmarks", "prompts", _ENTRY_KEYS - _MODEL_KEYS - _SUITE_KEYS, folder, shared
         )
         if raw_models or raw_benchmarks:  # one of the two lists may be replaced by a top-level `model` or `prompts`
             models |= _top_level_entry(shared, models, "models", "model")
@@ -277,7 +291,7 @@ def _parse_table(
         if name in _COMMAND_LINE_ONLY:
             raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
         if name not in allowed:
-            owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
+            owners = dict.fromkeys((*_SUITE_KEYS, "max_time"), "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
         if value is None and name in ("model_name", *_SUITE_KEYS):  # in a dict, as for the keywords of `run`
             continue

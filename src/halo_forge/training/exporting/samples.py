@@ -24,7 +24,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.raft_run import Dropped
-from halo_forge.store import JudgedSample, Scope, read_samples_file
+from halo_forge.store import JudgedSample, read_samples_file
 from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
@@ -101,7 +101,7 @@ class SampleIndex:
         files = files_of_result(result)
         problems = {problem.id: problem for problem in source.problem_set.problems}
         is_cycle = is_of_a_cycle(result)
-        scope = Scope(problems, result.run_record.samples)
+        scope = result.scope(problems)
         counts = result.problems or {}
         verdicts = Counter[str]()  # of first tries, by problem id
         is_resumed = files.pending.exists()  # then newer verdicts may follow those that the result counts
