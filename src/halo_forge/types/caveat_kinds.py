@@ -52,7 +52,7 @@ CAVEAT_KINDS = {
     # Samples or verdicts are missing, or come from another source.
     "unfinished": CaveatKind(Severity.FAULT, is_about_whole_run=True),
     "incomplete": CaveatKind(Severity.FAULT, is_about_whole_run=True),
-    "time_limit": CaveatKind(Severity.NOTE, is_about_whole_run=True),
+    "time_limit": CaveatKind(Severity.WARNING, is_about_whole_run=True),
     "too_few_answers": CaveatKind(Severity.FAULT, is_about_whole_run=True),
     "not_judged": _FAULT,
     "unjudgeable": _FAULT,

@@ -75,7 +75,7 @@ def test_the_view_lists_the_running_answers(width: int) -> None:
     lines = drawn(counts, width)
     assert max(map(len, lines)) <= width
     assert len(lines) <= 24
-    assert width < 80 or "slow #29  1229 tokens  thinking" in lines[-2]
+    assert width < 80 or "slow #29   1229 tokens  thinking" in lines[-2]
     assert "30 running (30 thinking), 36,435 tokens so far · 1:05 elapsed" in progress_line(counts.progress())
 
 
@@ -140,7 +140,7 @@ def test_nothing_is_known_yet() -> None:
     counts = Counts(total=10, to_generate=10)
     assert counts.interim_results().pass_at_1.value is None
     assert progress_line(counts.progress()) == "generated 0/10, judged 0/10 · 0:00 elapsed"
-    assert [line.split()[0] for line in drawn(counts, 80)] == ["generated", "judged"]
+    assert [line.split()[0] for line in drawn(counts, 80)] == ["generated", "judged", "pace"]
 
 
 def test_a_line_for_no_terminal() -> None:

@@ -11,6 +11,7 @@ from halo_forge import load_result
 from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
 from halo_forge.runs.updating import update_spec
+from halo_forge.store.order import position
 from halo_forge.types import JSONObject
 from halo_forge.types.events import ignore
 from support.running import RIGHT, WRONG, passes, read_json, read_lines, refusal, run, write_lines, write_problems
@@ -22,6 +23,7 @@ pytestmark = pytest.mark.usefixtures("folder")
 DRAFT = f"A first idea:\n{RIGHT}\nBut maybe I should"
 LONG = Turn(f"{DRAFT} go on.", RIGHT)
 LIMIT = len(DRAFT)
+FIRST, _, LAST = sorted("abc", key=position)
 CLOSED = f"Hm.\n</think>\n{WRONG}"
 
 
@@ -38,7 +40,7 @@ def asked(rule: Any, **settings: Any) -> tuple[Result, int]:
     return result, sum(is_question(one.body) for one in server.asked)
 
 
-@pytest.mark.parametrize(("short", "questions"), [("a", 0), ("c", 1), ("", 1)])
+@pytest.mark.parametrize(("short", "questions"), [(FIRST, 0), (LAST, 1), ("", 1)])
 def test_the_server_gets_one_question_if_no_reply_has_shown_the_opening(short: str, questions: int) -> None:
     write_problems("abc")
     result, count = asked(thinker(short))

@@ -124,7 +124,7 @@ def test_the_tries_after_a_damaged_one_are_asked_again_with_it(file: str, answer
         return NO_CODE
 
     run(model=model, samples=1, tries=3)
-    write_lines(file, [line if line["problem_id"] == "a" else {} for line in read_lines(file)])
+    write_lines(file, [*(line for line in read_lines(file) if line["problem_id"] == "a"), {}])
     asked.clear()
     result, _ = run(model=model, samples=1, tries=3)
     assert (["Say ok, b." in prompt for prompt in asked], result.later_tries[3].samples) == ([True] * answers, 2)

@@ -1,0 +1,236 @@
+"""A run that ends early counts the finished beginning of its order, and a suite shares its time."""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections.abc import Callable, Collection
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import halo_forge as hf
+from halo_forge.comparison import side_by_side
+from halo_forge.comparison.gate import GateOutcome, Rule
+from halo_forge.errors import Cancelled, TimeIsUp
+from halo_forge.report.plan_text import full_text
+from halo_forge.results.companion_files import has_its_verdicts
+from halo_forge.results.find import load_results
+from halo_forge.results.schema import Result
+from halo_forge.runs.execute import execute
+from halo_forge.runs.experiments import rounds
+from halo_forge.runs.experiments.decide import decide
+from halo_forge.runs.experiments.decide_settings import DecideSettings
+from halo_forge.runs.experiments.suite import run_suite
+from halo_forge.runs.experiments.suite_file import read_suite, suite_of
+from halo_forge.runs.time_limit import Deadline
+from halo_forge.runs.updating import update_spec
+from halo_forge.store.order import SampleOrder
+from halo_forge.types.events import Event, Progress, ignore
+from support.running import RIGHT, WRONG, Events, FakeEngine, plan, refusal, run, spec, write_problems
+from support.serving import Act, Body, End, Server, answer, error, prompt_of, serving
+
+pytestmark = pytest.mark.usefixtures("folder")
+
+ORDER = SampleOrder.of(map(str, range(20)), 1, shares_prompts=False).problems
+
+
+@pytest.fixture(autouse=True)
+def _problems(folder: None) -> None:
+    write_problems(sorted(ORDER, key=int))
+
+
+def name_in(body: Body) -> str:
+    return "".join(re.findall(r"Say ok, (\d+)", prompt_of(body)))
+
+
+def model(stalls: Collection[str] = (), fails: Collection[str] = ()) -> Callable[[int, Body], Act]:
+    def act(number: int, body: Body) -> Act:
+        reply = answer(body, message={"content": WRONG if name_in(body) in fails else RIGHT})
+        return Act(reply, end=End.STALL if name_in(body) in stalls else End.WELL)
+
+    return act
+
+
+def until_judged(server: Server, judged: int, monkeypatch: pytest.MonkeyPatch, **settings: Any) -> Result:
+    """A run whose time ends when it has so many verdicts."""
+    is_over = threading.Event()
+
+    def listener(event: Event) -> None:
+        if isinstance(event, Progress) and event.judged >= judged:
+            is_over.set()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Deadline, "has_passed", lambda self, by_s=0: is_over.is_set() and not by_s)
+        usual = {"model": server.url, "samples": 1, "concurrency": 4, "max_time": "1h"}
+        return execute(spec(**usual | settings), listener, threading.Event())
+
+
+def kinds(result: Result) -> list[str]:
+    return [caveat.kind for caveat in result.caveats]
+
+
+@pytest.mark.parametrize(("max_time", "counts"), [(None, [1, 3]), ("1h", [1, 1, 1, 1])])
+def test_every_problem_gets_a_sample_before_any_gets_a_second(
+    max_time: str | None, counts: list[int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    engine = FakeEngine().install(monkeypatch)
+    result, _ = run(samples=4, max_time=max_time)
+    assert [(one.prompt.id, one.count) for one in engine.requests] == [(name, n) for n in counts for name in ORDER]
+    assert (result.beginning, result.ended_at_time_limit) == (None, None)
+
+
+def test_answers_after_a_slow_one_are_kept_for_later(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(model(stalls=[ORDER[8]], fails=ORDER[:2])) as server:
+        result = until_judged(server, 19, monkeypatch, html="r.html")
+    assert (set(result.problems or ()), result.pass_at_k) == (set(ORDER[:8]), {1: 6 / 8, 5: None, 10: None})
+    assert result.rates["pass@1"].low is not None
+    assert (result.is_done, kinds(result), len(result.records())) == (True, ["time_limit"], 8)
+    assert "8 of 20 problems" in result.warnings[0]
+    assert "11 later answers" in Path("r.html").read_text()
+    assert has_its_verdicts(result)
+
+    with update_spec(result, {"rejudge": True, "workers": 1}) as update:
+        assert execute(update, ignore, threading.Event()).caveats == result.caveats
+
+    with serving(model()) as server:
+        whole, _ = run(model=server.url, samples=1, max_time="1h")
+    assert (whole.total, kinds(whole), [name_in(one.body) for one in server.asked]) == (20, [], [ORDER[8]])
+
+
+def test_too_few_answers_give_no_score(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(model(stalls=[ORDER[4]])) as server:
+        result = until_judged(server, 19, monkeypatch, html="r.html")
+    assert (result.pass_at_k[1], result.is_done, kinds(result)) == (None, False, ["too_few_answers"])
+    assert "NO SCORE" in str(hf.load_result("r.json"))
+
+
+def test_a_comparison_uses_the_problems_that_all_have(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(model(fails=ORDER)) as server:
+        bad, _ = run(model=server.url, samples=1, output="bad.json")
+    with serving(model(stalls=[ORDER[12]])) as server:
+        timed = until_judged(server, 19, monkeypatch)
+    comparison = side_by_side([bad, timed], rule=Rule.of("better", None))
+    assert ([row.total for row in comparison.rows], comparison.pairs[0].distinguishable) == ([12, 12], True)
+    assert comparison.gate
+
+
+def test_a_stopped_run_is_shown_by_the_same_rule_and_passes_no_gate() -> None:
+    cancel = threading.Event()
+
+    def listener(event: Event) -> None:
+        if isinstance(event, Progress) and event.judged == 19:
+            cancel.set()
+
+    with serving(model(fails=ORDER)) as server:
+        run(model=server.url, samples=1, output="bad.json")
+    with serving(model(stalls=[ORDER[12]])) as server, pytest.raises(Cancelled):
+        execute(spec(model=server.url, samples=1, concurrency=4), listener, cancel)
+
+    results = load_results(["bad.json", "r.json"], unfinished=True).results
+    comparison = side_by_side(results, rule=Rule.of("better", None))
+    assert [(row.total, row.pass_at_k[1].low is not None) for row in comparison.rows] == [(12, True), (12, True)]
+    assert comparison.gate is not None
+    assert comparison.gate.outcome is GateOutcome.UNDECIDED
+
+
+def test_a_run_that_its_service_ends_is_not_done() -> None:
+    def paid(number: int, body: Body) -> Act:
+        return model()(number, body) if number < 27 else error(402, "Insufficient credits")
+
+    with serving(paid) as server:
+        result, _ = run(model=server.url, samples=3, concurrency=1)
+    assert (result.total, result.samples.total, result.is_done, kinds(result)[0]) == (20, 27, False, "incomplete")
+    assert result.rates["pass@1"].low is not None
+    assert has_its_verdicts(result)
+
+
+@pytest.mark.parametrize(("given", "seconds"), [("90s", 90), ("1.5H", 5400), ("1h 30m", 5400), (timedelta(1), 86400)])
+def test_a_time_has_a_unit(given: object, seconds: float) -> None:
+    assert spec(max_time=given).max_seconds == seconds
+
+
+@pytest.mark.parametrize("given", ["8", "-1h", "0s", "soon", "1e9h", True, float("nan"), [1]])
+def test_other_times_are_refused(given: object) -> None:
+    assert refusal(spec, max_time=given).startswith("--max-time")
+
+
+def test_only_the_suite_has_a_time() -> None:
+    suite = {"models": [{"model": "a.gguf", "max_time": "1h"}], "benchmarks": ["demo"]}
+    assert "max_time is a setting of the suite" in refusal(read_suite, suite)
+
+
+@pytest.mark.parametrize("stored", [0, 300])
+def test_a_slow_model_gets_more_of_the_time_and_the_same_problems(stored: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    paces, answers, now, turns = (
+        {"slow": 60, "fast": 3, "usual": 20},
+        dict.fromkeys(["slow", "fast", "usual"], stored),
+        [0.0],
+        [],
+    )
+    monkeypatch.setattr("halo_forge.runs.time_limit.time", type("Clock", (), {"time": staticmethod(lambda: now[0])}))
+
+    def advance(name: str, target: int, seconds: float) -> tuple[int, int]:
+        new = max(0, min(target - answers[name], int((seconds - 30) / paces[name])))
+        answers[name] += new
+        now[0] += 30 + new * paces[name] if answers[name] >= target else seconds  # loading takes half a minute
+        turns.append(name)
+        return answers[name], new
+
+    rounds.in_rounds(paces, Deadline(8 * 3600), advance, lambda: now[0])
+    assert now[0] < 8 * 3600 + 60
+    assert min(answers.values()) - stored > 0.95 * 8 * 3600 / sum(paces.values())
+    assert len(turns) < 25
+
+
+@pytest.mark.slow
+def test_a_suite_ranks_at_its_limit_and_the_next_command_repeats_no_answer() -> None:
+    stalls = [ORDER[7]]
+    with serving(model(fails=ORDER)) as bad, serving(model(stalls)) as good:
+        models = {"bad": bad.url, "good": good.url}
+        suite = {"models": models, "benchmarks": ["p.jsonl"], "samples": 1, "concurrency": 1, "html": "best.html"}
+
+        class AtStall(Deadline):
+            @property
+            def seconds_left(self) -> float:
+                asked = [name_in(one.body) for one in good.asked]
+                return 0 if ORDER[7] in asked else 8 if ORDER[4] in asked and len(bad.asked) > 5 else 1000
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr("halo_forge.runs.experiments.suite.Deadline", AtStall)
+            patch.setattr(rounds._Runner, "pace", property(lambda runner: len(runner.key[0])))  # "good" comes last
+            first = run_suite(read_suite(suite | {"max_time": "1h"}), ignore, threading.Event())
+        assert not first.failures
+        assert {row.total for row in first.table.benchmarks["p"].rows} <= {5, 6, 7}
+
+        stalls.clear()
+        second = run_suite(read_suite(suite | {"max_time": "1h"}), ignore, threading.Event())
+    assert [row.total for row in second.table.benchmarks["p"].rows] == [20, 20]
+    assert (len(bad.asked), len(good.asked)) in ((20, 20), (20, 21))
+
+
+@pytest.mark.slow
+def test_a_decision_without_time_for_a_look_says_so() -> None:
+    with serving(model(stalls=ORDER)) as one, serving(model()) as other, pytest.raises(TimeIsUp):
+        decide([one.url, other.url], "p.jsonl", DecideSettings(max_time="1s"), ignore, threading.Event())
+
+
+@pytest.mark.slow
+def test_a_suite_reuses_a_run_and_its_folder_is_ranked_without_the_original() -> None:
+    with serving(model(), models=("a", "b")) as server:
+        hf.run(f"{server.url}#a", "p.jsonl", samples=1)
+        suite = suite_of([f"{server.url}#a", f"{server.url}#b"], ["p.jsonl"], {"samples": 1})
+        run_suite(suite, events := Events(), threading.Event())
+    assert len(server.asked) == 40
+    assert any("are used" in note for note in events.notes)
+    assert sorted(hf.compare("results").models) == ["a", "b"]
+
+
+def test_the_plan_of_a_local_model_has_the_time_of_an_earlier_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.runs.model_plan.is_free", lambda source: True)
+    with serving(model()) as server:
+        assert "time        not known" in full_text(plan(model=server.url, output=None))
+        run(model=server.url, limit=3, output=None)
+        assert plan(model=server.url, output=None).runs[0].likely_seconds
