@@ -193,7 +193,8 @@ def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
     if progress.playing:
         view.add_row("playing", Text("\n").join(playing_lines(progress.playing, text_width, max_lines)))
     if progress.running:
-        view.add_row("writing", Text("\n").join(writing_lines(progress.running, text_width, max_lines)))
+        room = text_width - len("^C")  # its echo would wrap a full last line, and leave a part of the view behind
+        view.add_row("writing", Text("\n").join(writing_lines(progress.running, room, max_lines)))
     return view
 
 
