@@ -281,7 +281,8 @@ class Generation:
             needs_fresh=not spec.policy.changes_stored_answers,
         )
         is_cheap = limit <= USUAL_ANSWER_TOKENS or request.source.engine == "scripted"
-        if is_cheap or request.solver.agent or self._store.cut or self._store.files.running.exists():
+        is_continuing = self._store.cut or self._store.files.running.exists()
+        if is_cheap or request.solver.agent or is_continuing or spec.first_answers is not None:
             return generate
 
         first = [(missing.problem.id, missing.first_index) for missing in islice(self._missing(scope), FIRST_ANSWERS)]

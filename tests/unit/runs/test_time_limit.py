@@ -228,6 +228,14 @@ def test_a_suite_reuses_a_run_and_its_folder_is_ranked_without_the_original() ->
     assert sorted(hf.compare("results").models) == ["a", "b"]
 
 
+@pytest.mark.slow
+def test_a_suite_reuses_no_run_of_another_server() -> None:
+    with serving(model()) as good, serving(model(fails=ORDER)) as bad:
+        run(model=f"{good.url}#tiny", samples=1, output=None)
+        measured = run_suite(suite_of([f"{bad.url}#tiny"], ["p.jsonl"], {"samples": 1}), ignore, threading.Event())
+    assert [result.passed for result in measured.results.values()] == [0]
+
+
 def test_the_plan_of_a_local_model_has_the_time_of_an_earlier_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("halo_forge.runs.model_plan.is_free", lambda source: True)
     with serving(model()) as server:

@@ -31,6 +31,7 @@ from halo_forge.runs.model_plan import Planner
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.precision import least_precise
+from halo_forge.runs.resume import stored_source
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.record import RunRecord
@@ -127,7 +128,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     digests[title] = _digest(spec, judging, asked.settings().sampling.to_json())
                     kept = None if request.kept_result is None else request.kept_result(asked, judging, digests[title])
                     if request.kept_result is not None and kept is None and not (spec.fresh or callable(spec.model)):
-                        earlier[title] = earlier_runs(safe_name(asked.source.name), spec, judging.problems)
+                        earlier[title] = _runs_to_reuse(asked, judging.problems)
                     problems = judging.problems if kept is None else _measured(judging.problems, kept)
                     planner = Planner(asked)
                     workload = planner.workload(problems)
@@ -143,6 +144,12 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 precisions.setdefault(output.parent, []).append(precision)
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())), tuple(notes))
     return CheckedRuns(plan, digests, judges, kept_results, earlier)
+
+
+def _runs_to_reuse(request: ModelRequest, problems: ProblemSet) -> list[RunFiles]:
+    """The `earlier_runs` of a model. Another server may have other weights under the same name."""
+    runs, address = earlier_runs(safe_name(request.source.name), request.spec, problems), request.source.address
+    return [run for run in runs if address is None or (stored_source(run) or "").partition("#")[0] == address.base]
 
 
 def _measured(problems: ProblemSet, result: Result) -> ProblemSet:
