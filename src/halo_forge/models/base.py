@@ -241,6 +241,7 @@ class Capabilities:
         replicas: how many copies of a local model share the `lanes`.
         grows_context: whether the `context` may still grow; see `GrowsContext`.
         thinking_opened: the start mark that a server's texts lack, because its chat template has written it.
+        cheaper_tier: a listed tier of the service that costs less, if the user has chosen none.
     """
 
     lanes: int = 4
@@ -256,6 +257,7 @@ class Capabilities:
     replicas: int = 1
     grows_context: bool = False
     thinking_opened: str | None = None
+    cheaper_tier: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -63,4 +63,6 @@ def engine_plan(engine: Engine | Sampler) -> EnginePlan:
     if isinstance(layout := getattr(engine, "layout", None), Layout):
         device = f"{device}, {layout}"
     declared = capabilities(engine)
-    return EnginePlan(name, device, declared.context, declared.may_exceed_limit, declared.prices)
+    return EnginePlan(
+        name, device, declared.context, declared.may_exceed_limit, declared.prices, cheaper_tier=declared.cheaper_tier
+    )

@@ -194,6 +194,8 @@ def _price_texts(plan: DryRun) -> Iterator[str]:
         cached = "" if prices.cached is None else f", ${prices.cached:g} cached"
         source = PRICE_SOURCES[prices.source]
         yield f"${prices.prompt:g} in{cached} and ${prices.completion:g} out for a million tokens ({source})"
+    for tier in dict.fromkeys(run.engine.cheaper_tier for run in plan.runs if run.engine.cheaper_tier):
+        yield f"the slower tier {tier} costs less; to use it, add --request-field service_tier={tier}"
 
 
 def _typical_usage_text(typical: Typical, plan: DryRun) -> str:

@@ -629,7 +629,7 @@ def _compared_by_content(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
     if omitted := run.record.model.omitted_settings:
-        what = f"left out, because the server refuses it: {', '.join(omitted)}"
+        what = f"left out, because the server refuses or ignores it: {', '.join(omitted)}"
         advice = "its own defaults applied, so compare with care"
         yield Caveat("setting_refused", what, advice, run.result.total, run.result.samples.total)
 

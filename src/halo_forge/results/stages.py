@@ -41,7 +41,9 @@ def stage_numbers(results: Sequence[Result], *, named: int = 0) -> list[int | No
 
 
 def is_greedy(result: Result) -> bool:
-    return problem.is_greedy(result.run_record.sampling.temperature, result.run_record.sampling.top_k)
+    run = result.run_record
+    is_applied = "temperature" not in (run.model.omitted_settings or ())
+    return problem.is_greedy(run.sampling.temperature if is_applied else None, run.sampling.top_k)
 
 
 def is_decision(results: Sequence[Result]) -> bool:

@@ -17,6 +17,7 @@ from halo_forge.errors import pluralise
 from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.models.directories import Checkpoint, has_whole_weights
 from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
+from halo_forge.models.remote.services import TIER_FIELD
 from halo_forge.runs.digests import single_reading_digests, verdict_digest
 from halo_forge.runs.identity import prompt_hash
 from halo_forge.sandbox.base import comparable_tier
@@ -190,7 +191,8 @@ def _generation_settings(run: RunRecord, states_engine_settings: bool) -> JSONOb
     if run.agent.prices is not None:
         run = run.with_agent(replace(run.agent, prices=None))
     examples = replace(run.sampling.few_shot, name=None)  # their set may be renamed
-    sampling = replace(run.sampling, few_shot=examples).to_json()
+    fields = {name: value for name, value in (run.sampling.request_fields or {}).items() if name != TIER_FIELD}
+    sampling = replace(run.sampling, few_shot=examples, request_fields=fields or None).to_json()
     if sampling:
         sampling["prompt_revision"] = run.sampling.prompt_revision
     settings: JSONObject = {"model": None, "sampling": sampling, "protocol": run.protocol.to_json()}

@@ -12,7 +12,15 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from halo_forge.errors import NeedsNewRun, StoreError, quote_path
-from halo_forge.models.base import ContinuesAnswers, Engine, GenerationRequest, Sampler, SamplingSettings, capabilities
+from halo_forge.models.base import (
+    ContinuesAnswers,
+    Engine,
+    GenerationRequest,
+    Sampler,
+    SamplingSettings,
+    capabilities,
+    omitted_settings,
+)
 from halo_forge.models.token_limit import TokenLimit
 from halo_forge.results.token_limits import limit_of
 from halo_forge.runs.pipeline import generate_requested
@@ -179,7 +187,7 @@ def can_continue(engine: Engine | Sampler, settings: SamplingSettings, problem: 
 
 
 def is_reproducible(engine: Engine | Sampler, settings: SamplingSettings) -> bool:
-    return settings.is_greedy or engine.info.deterministic
+    return (settings.is_greedy and "temperature" not in omitted_settings(engine)) or engine.info.deterministic
 
 
 def _cannot_continue(engine: Engine | Sampler, cut: Sample) -> str:

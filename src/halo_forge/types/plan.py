@@ -37,6 +37,7 @@ class EnginePlan:
     may_exceed_limit: bool = False  # see `Capabilities`
     prices: Prices | None = None  # the listed ones
     key_variables: tuple[str, ...] = ()  # those whose API keys its servers get
+    cheaper_tier: str | None = None  # see `Capabilities`
 
 
 @dataclass(frozen=True, slots=True)

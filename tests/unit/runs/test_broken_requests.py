@@ -20,12 +20,15 @@ from halo_forge.comparison import side_by_side
 from halo_forge.errors import Cancelled
 from halo_forge.models import request_pool
 from halo_forge.models.remote import engine
+from halo_forge.models.remote.address import Address
 from halo_forge.models.remote.http import RetryPolicy
+from halo_forge.models.remote.listed_prices import Pricing
 from halo_forge.models.spending import Spending
+from halo_forge.report.plan_text import full_text
 from halo_forge.runs.execute import execute
 from halo_forge.types.events import Progress
 from support.patience import SOON_S
-from support.running import RIGHT, Events, read_json, read_lines, refusal, run, spec, write_problems
+from support.running import RIGHT, Events, plan, read_json, read_lines, refusal, run, spec, write_problems
 from support.serving import Act, Body, End, delta, error, prompt_of, serving, stream
 
 pytestmark = [pytest.mark.usefixtures("folder"), pytest.mark.slow]
@@ -35,6 +38,8 @@ PRICES = {"price_in": 0, "price_out": 100}
 TOKENS_PER_USD, TOKENS_PER_S = 10_000, 100_000
 # The median and the 95th percentile of the tokens in published answers of Qwen3-Coder, Qwen3.6 and Gemma 4.
 PUBLISHED = [(341, 623), (169, 687), (768, 2141), (1885, 5609), (2596, 7830)]
+# The tier that is asked for, the one that answers, and the tokens that a dollar buys in it at the listed prices.
+TIERS = [(None, "default", 2e6), (None, "priority", 1e6), ("flex", "flex", 4e6), ("priority", "default", 2e6)]
 BROKEN, TIMED_OUT, SILENT = stream(delta(role="assistant")), error(504, "too late"), Act(b"", end=End.STALL)
 
 
@@ -43,9 +48,17 @@ def _short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RetryPolicy, "delay_s", lambda *_: 0.002)
 
 
-def answered(tokens: int = 1000) -> Act:
+def at_openai(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give any server's model the listed prices of gpt-6-luna."""
+    pricing, address = Pricing.of, Address("https://api.openai.com/v1", None, is_local=False)
+    monkeypatch.setattr(
+        Pricing, "of", lambda _, model, settings: pricing(address, replace(model, name="gpt-6-luna"), settings)
+    )
+
+
+def answered(tokens: int = 1000, tier: str | None = None) -> Act:
     choice = {"message": {"content": RIGHT}, "finish_reason": "stop"}
-    return Act({"choices": [choice], "usage": {"prompt_tokens": 20, "completion_tokens": tokens}})
+    return Act({"choices": [choice], "usage": {"prompt_tokens": 20, "completion_tokens": tokens}, "service_tier": tier})
 
 
 def published_lengths(draw: random.Random) -> list[int]:
@@ -65,6 +78,8 @@ class Gateway:
     patience: float
     chance: float
     failure: Act
+    tier: str | None = None
+    tokens_per_usd: float = TOKENS_PER_USD
     kill_at: float = math.inf
     left_by_kill: dict[Path, bytes] = field(default_factory=dict)
     bill: float = 0.0
@@ -77,10 +92,10 @@ class Gateway:
 
         whole = random.Random(f"{prompt_of(body)} {body.get('seed')}").choice(self.lengths)
         tokens, draw = min(whole, body["max_tokens"]), random.Random(f"{whole} {number}")
-        self.bill += tokens / TOKENS_PER_USD
+        self.bill += tokens / self.tokens_per_usd
         if draw.random() < self.chance:
             return replace(BROKEN, after_s=draw.uniform(0, tokens) / TOKENS_PER_S)
-        act = self.failure if tokens > self.patience else answered(tokens)
+        act = self.failure if tokens > self.patience else answered(tokens, self.tier)
         return replace(act, after_s=min(tokens, self.patience) / TOKENS_PER_S)
 
 
@@ -94,7 +109,12 @@ def test_the_bill_stays_near_the_limit_through_breaks_time_outs_and_kills(
     patience = draw.choice([math.inf, lengths[int(draw.uniform(0.7, 0.98) * len(lengths))]])
     gateway = Gateway(lengths, patience, draw.choice([0, 0.03, 0.2]), draw.choice([BROKEN, TIMED_OUT, SILENT]))
     max_tokens = draw.choice([None, lengths[-1] + 1])
-    limit = 120 * fmean(lengths) / TOKENS_PER_USD * 2 ** draw.uniform(-3, 2)
+    prices: Body = PRICES
+    if seed % 2:
+        at_openai(monkeypatch)
+        asked, gateway.tier, gateway.tokens_per_usd = random.Random(-seed).choice(TIERS)
+        prices = {"request_field": asked and {"service_tier": asked}}
+    limit = 120 * fmean(lengths) / gateway.tokens_per_usd * 2 ** draw.uniform(-3, 2)
     if gateway.failure is SILENT and patience < math.inf:  # elsewhere, a busy machine alone would cause time-outs
         monkeypatch.setattr(engine, "_BASE_TIMEOUT_S", 0.4)
         monkeypatch.setattr(engine, "_TIMEOUT_PER_TOKEN_S", 0)
@@ -104,13 +124,24 @@ def test_the_bill_stays_near_the_limit_through_breaks_time_outs_and_kills(
     with serving(gateway) as server:
         for requests in [*(draw.randrange(1, 60) for _ in range(draw.randrange(3))), math.inf]:
             gateway.kill_at, gateway.left_by_kill = len(server.asked) + requests, {}
-            run(model=server.url, max_cost=limit, **settings, **PRICES)
+            run(model=server.url, max_cost=limit, **settings, **prices)
             for file in {*Path().glob("r.*.jsonl"), *gateway.left_by_kill} if gateway.left_by_kill else ():
                 file.write_bytes(gateway.left_by_kill.get(file, b""))
 
-    allowed = max(0.05 * limit, 2 * (max_tokens or 36_864) / TOKENS_PER_USD)
+    allowed = max(0.05 * limit, 2 * (max_tokens or 36_864) / gateway.tokens_per_usd)
     record_property("bill, limit and allowed excess", (gateway.bill, limit, allowed))
     assert 0 < gateway.bill <= limit + allowed
+
+
+def test_each_reply_has_the_price_of_its_tier_and_a_run_resumes_in_another(monkeypatch: pytest.MonkeyPatch) -> None:
+    at_openai(monkeypatch)
+    with serving(lambda _, body: answered(1000, body.get("service_tier", "priority"))) as server:
+        assert "service_tier=flex" in full_text(plan(model=server.url))
+        dear, _ = run(model=server.url, samples=1)
+        both, _ = run(model=server.url, samples=2, request_field={"service_tier": "flex"})
+    assert dear.cost is not None
+    assert both.cost is not None
+    assert both.cost.total == pytest.approx(1.25 * (dear.cost.total or 0))
 
 
 @pytest.mark.smoke

@@ -79,7 +79,8 @@ def test_a_limit_holds_and_the_continued_run_equals_an_unlimited_one(seed: int) 
         for limit in sorted(draw.uniform(0.02, 0.9) * whole for _ in range(2)):
             stopped, _ = run(**settings, max_cost=limit)
             assert abs(sum(service.bill) - limit) <= max(service.bill)
-            assert (stopped.samples.total, stopped.missing) == (len(service.bill), 60 - len(service.bill))
+            kept = 0 if stopped.beginning is None else stopped.beginning.kept
+            assert (stopped.samples.total + kept, stopped.missing - kept) == (len(service.bill), 60 - len(service.bill))
         continued, _ = run(**settings, max_cost=100 * whole)
 
     assert (passes(continued), continued.cost) == (passes(unlimited), unlimited.cost)

@@ -11,6 +11,7 @@ from halo_forge.cli import options
 from halo_forge.cli.options import AllGroups, JudgingOptions, OutputOptions, ProblemOptions
 from halo_forge.cli.roles import Role
 from halo_forge.cli.typer_adapter import Options
+from halo_forge.models.remote.services import SERVICES
 
 OutputFormat = Literal["table", "json", "csv", "markdown", "latex"]
 
@@ -37,9 +38,8 @@ Examples:
   halo-forge benchmark run --model http://localhost:8000/v1 --agent \\
       --prompts swe-bench-verified --limit 10
 
-The services of SERVICE:NAME are ollama, lmstudio, openai, anthropic, gemini, openrouter, deepseek, mistral, xai, groq
-and together. Each gets only its own key, such as ANTHROPIC_API_KEY. Any other server with OpenAI's interface is URL or
-URL#NAME, and gets OPENAI_API_KEY.
+The services of SERVICE:NAME are {", ".join(SERVICES)}. Each gets only its own key, such as ANTHROPIC_API_KEY. Any
+other server with OpenAI's interface is URL or URL#NAME, and gets OPENAI_API_KEY.
 
 Run the same command again to resume a run that was stopped. Samples that exist are not generated again. While it
 runs, benchmark report RESULT shows how far it is.

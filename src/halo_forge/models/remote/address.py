@@ -18,7 +18,7 @@ from halo_forge.errors import ModelError
 from halo_forge.host import local_path
 from halo_forge.models.base import is_url
 from halo_forge.models.remote.server_kinds import Api
-from halo_forge.models.remote.services import SERVICES, Service, named_service, provider_at
+from halo_forge.models.remote.services import NO_RULES, SERVICES, Rules, Service, named_service, provider_at
 
 BASE_URL, API_KEY = "OPENAI_BASE_URL", "OPENAI_API_KEY"
 EXAMPLE = "http://localhost:8000/v1"
@@ -55,6 +55,12 @@ class Address:
     def paid_service(self) -> Service | None:
         """The `provider`, or the one that was named if its variable leads to a gateway."""
         return None if self.local_service else self.provider or self.service
+
+    def rules_for(self, model: str) -> Rules:
+        """The documented rules of its `paid_service`, if they apply to this model."""
+        rules = NO_RULES if self.paid_service is None else self.paid_service.rules
+        is_foreign = self.provider is None and rules.own_models is not None and not re.match(rules.own_models, model)
+        return NO_RULES if is_foreign else rules
 
     @property
     def key_variables(self) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from typing import Any
 
 from halo_forge.models.messages import as_object
 from halo_forge.models.remote.failures import BrokenStream, count_in, reports_loop
+from halo_forge.models.remote.services import TIER_FIELD
 from halo_forge.models.remote.token_counts import read_seconds, read_usage
 from halo_forge.models.remote.tool_calls import CallReader
 from halo_forge.models.wire import anthropic, responses
@@ -83,6 +84,7 @@ class PartialReply:
     usage: JSONObject = field(default_factory=dict)
     model: object = None
     provider: object = None
+    tier: object = None
     seconds: float | None = None  # for which the server says that it has worked on the request
     message: anthropic.MessageReader | None = None  # the events of the Messages API, for `finish_message`
     streamed_items: list[JSONObject] = field(default_factory=list)  # the finished items of the Responses API
@@ -99,6 +101,7 @@ def read_event(reply: PartialReply, event: JSONObject, max_tokens: int) -> None:
     # The other APIs have these fields at the top level. A stream may end with an event that has only the counts.
     body = as_object(event.get("response")) if kind in _LAST_RESPONSE_EVENTS else event
     reply.model = body.get("model") or reply.model
+    reply.tier = body.get(TIER_FIELD) or reply.tier
     reply.provider = body.get("provider") or reply.provider
     reply.usage = as_object(body.get("usage")) or reply.usage
     if "timings" in body:

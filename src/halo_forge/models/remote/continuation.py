@@ -186,7 +186,7 @@ class Continuation:
 
         This is rejection sampling: a long answer replaces a long one, so short answers get no second chance.
         """
-        is_greedy = self._requester.settings.of(prompt).is_greedy
+        is_greedy = self._requester.is_greedy(prompt)
         while True:
             (draft,) = await self._requester.answer(Request(prompt, cut.index), budget)
             if is_greedy or draft.reply.error is not None or _is_as_long(draft, cut):
@@ -195,13 +195,13 @@ class Continuation:
     async def _not_continued(self, prompt: Prompt, written: Reply, budget: Budget) -> Draft:
         """Draw a stored answer again if it is greedy, or if the many draws that fairness may take cost nothing."""
         if _was_stopped(written):
-            budget.has_broken_off |= not self._requester.settings.of(prompt).is_greedy
+            budget.has_broken_off |= not self._requester.is_greedy(prompt)
             return (await self._requester.answer(Request(prompt, written.index), budget))[0]
 
         is_own_server = self._requester.format.model.kind.overflow is Overflow.LOWERS_LIMIT
         if is_own_server and Anomaly.CONTEXT_FULL in (written.anomalies or ()):
             return await self._drawn_again(prompt, written, Budget(_FREE_DRAWS, "none was as long as the cut one"))
-        if self._requester.settings.of(prompt).is_greedy:
+        if self._requester.is_greedy(prompt):
             return await self._drawn_again(prompt, written, budget)
         if not self._has_warned:
             self._has_warned = True

@@ -37,13 +37,13 @@ from halo_forge.models.remote.continuation import Continuation
 from halo_forge.models.remote.credentials import Credentials
 from halo_forge.models.remote.failures import FatalRefusal
 from halo_forge.models.remote.fingerprint import take_fingerprint
+from halo_forge.models.remote.first_format import first_format
 from halo_forge.models.remote.http import RetryPolicy, ServerClient, ask_server
-from halo_forge.models.remote.listed_prices import published_prices
+from halo_forge.models.remote.listed_prices import Pricing
 from halo_forge.models.remote.prompts import find_prompts, known_tokens
-from halo_forge.models.remote.request_format import RequestFormat
 from halo_forge.models.remote.requesting import Requester
 from halo_forge.models.remote.sampling_fields import chosen_fields
-from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, Overflow, ServedModel
+from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Overflow, ServedModel
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
 from halo_forge.models.spending import Spending
 from halo_forge.types import JSONObject, PromptStyle
@@ -103,7 +103,7 @@ class OpenAIEngine:
         style = self._prompt_choice.style
         self._dry_run = dry_run
         self.settings = servers.settings_for_server(settings, style, model)
-        request_format = _initial_format(model, style, address, settings)
+        request_format = first_format(model, style, address.api, settings, chosen or {})
         chosen_fields(model, request_format.api, self.settings)  # raises if the server is known to ignore a setting
         self._has_others = has_others
         self._max_conversations = _parallel_conversations(model, address) if concurrency is None else concurrency
@@ -116,9 +116,9 @@ class OpenAIEngine:
         self._client = ServerClient(address, credentials, retry)
         self._client.root = model.root or self._client.root
         self.spending = spending or Spending()
-        self._prices = model.prices or (None if address.is_local else published_prices(address.base, model.name))
+        self._pricing = Pricing.of(address, model, settings)
         self._requester = Requester(
-            self._client, request_format, self.settings, chosen or {}, self._concurrency, self.spending
+            self._client, request_format, self.settings, chosen or {}, self._concurrency, self.spending, self._pricing
         )
         if self._prompt_choice.thinking or settings.reasoning_effort not in (None, "none") or settings.reuses_prompts:
             self.use_whole_context()
@@ -207,7 +207,8 @@ class OpenAIEngine:
             is_hosted=self._is_hosted,
             may_exceed_limit=self.settings.limit.has_room and self._requester.format.model.kind.is_generic,
             closes_thinking=self._requester.format.model.kind.think_budget is not None,
-            prices=self._prices,
+            prices=self._pricing.prices,
+            cheaper_tier=self._pricing.cheaper_tier,
             thinking_opened=None if opening is None else opening.marks.start,
         )
 
@@ -271,15 +272,6 @@ class OpenAIEngine:
             f"the server at {self._client.base} gave no answer for {len(failed)} samples in a row, the last of problem "
             f"'{last.prompt_id}': {last.error}"
         )
-
-
-def _initial_format(
-    model: ServedModel, style: PromptStyle, address: Address, settings: SamplingSettings
-) -> RequestFormat:
-    if address.api is None and model.is_anthropic and (settings.reuses_prompts or settings.reasoning_effort):
-        # Anthropic's chat completions have no prompt cache and no effort, and return no thinking to send back.
-        return replace(RequestFormat.of(model, style, Api.MESSAGES), may_fall_back=True)
-    return RequestFormat.of(model, style, address.api)
 
 
 def _parallel_conversations(model: ServedModel, address: Address) -> int:

@@ -23,6 +23,7 @@ _MAX_MESSAGE_CHARS = 300  # a server's message is truncated to this length
 _MAX_PAGE_BYTES = 10_000  # how much of a non-JSON reply, such as an HTML error page, is read
 _HTML_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)
 _RETRIED_STATUSES = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
+_TIER_IS_FULL = 498  # at Groq
 _TIMEOUT_STATUSES = (408, 504, 524)
 _NO_QUOTA_CODE = "insufficient_quota"
 _NO_CREDIT = re.compile(  # often an HTTP 429, but waiting does not resolve it
@@ -303,7 +304,7 @@ def failure(response: Response, content: JSONObject | None, masked: Callable[[st
     pause_s = _retry_after(response.headers.get("retry-after", ""))
     # A service that holds credit for the running requests, or has a budget for each minute, says when to come back.
     holds_credit = status in (HTTPStatus.PAYMENT_REQUIRED, HTTPStatus.TOO_MANY_REQUESTS) and pause_s > 0
-    busy = status == HTTPStatus.TOO_MANY_REQUESTS or holds_credit
+    busy = status in (HTTPStatus.TOO_MANY_REQUESTS, _TIER_IS_FULL) or holds_credit
     may_be_temporary = (busy or status in _RETRIED_STATUSES or status >= 500) and status != HTTPStatus.NOT_IMPLEMENTED
     is_used_up = rejected.has_no_quota or (rejected.is_out_of_credit and not holds_credit)
     waiting_is_useless = is_used_up or rejected.is_about_context or rejected.is_about_tool_call

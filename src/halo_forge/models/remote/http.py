@@ -17,7 +17,7 @@ import logging
 import math
 import random
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import aclosing, closing
 from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
@@ -178,12 +178,18 @@ class ServerClient:
                 await backoff.wait(error)
 
     async def request_once(
-        self, url: str, body: JSONObject | None, reader: Reader[T], *, as_anthropic: bool = False
+        self,
+        url: str,
+        body: JSONObject | None,
+        reader: Reader[T],
+        headers: Mapping[str, str] | None = None,
+        *,
+        as_anthropic: bool = False,
     ) -> T:
         """Like `request`, but with one attempt. Raises `RequestRejected` or `TransientError`."""
         if body is not None:  # the key is in the headers, but a user may have put it into a field too
             show(f"request to {url}", lambda: self._credentials.masked(json.dumps(body)))
-        answer = await self._send(url, body, self._headers(as_anthropic=as_anthropic), reader)
+        answer = await self._send(url, body, {**(headers or {}), **self._headers(as_anthropic=as_anthropic)}, reader)
         self.last_answer_at = self._last_event_at = time.monotonic()
         return answer
 
@@ -370,9 +376,12 @@ class Backoff:
                 await asyncio.sleep(pause_s)
 
     def _may_be_capped(self, error: TransientError) -> bool:
-        """Whether all requests are throttled, with no end stated. A monthly cap can look like a rate limit."""
-        is_repeated = self._failures >= _FAILURES_BEFORE_WARNING
-        return error.busy and not error.retry_after_s and is_repeated and self._client.outage_s is not None
+        """Whether all requests have long been throttled, with no end stated. A monthly cap can look like a rate limit.
+
+        Under a real rate limit, answers keep coming. Requests that then took turns would leave most of it unused.
+        """
+        is_long = (self._client.outage_s or 0.0) > self._client.retry.max_delay_s
+        return error.busy and not error.retry_after_s and is_long
 
     def _check_outage(self, error: TransientError) -> None:
         client = self._client

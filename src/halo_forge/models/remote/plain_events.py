@@ -36,6 +36,7 @@ class PlainEvent(msgspec.Struct, gc=False):
     choices: tuple[_Choice]
     model: str | None = None
     provider: str | None = None
+    service_tier: str | None = None
     timings: object = None
     usage: None = None
     error: None = None

@@ -33,6 +33,7 @@ from halo_forge.models.remote.failures import AnswerFailed, BrokenStream, EmptyA
 from halo_forge.models.remote.plain_events import PlainEvent
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
+from halo_forge.models.remote.services import TIER_FIELD
 from halo_forge.models.remote.token_counts import read_seconds, read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, JSONObject
@@ -97,6 +98,7 @@ class StartReader:
 
     is_done = False
     has_counts = False
+    tier = None
     _has_event = False
 
     @property
@@ -141,6 +143,11 @@ class ReplyReader:
         return self._early_end is not None
 
     @property
+    def tier(self) -> str | None:
+        """The tier in which the service says that it has served the request."""
+        return _clean_name(self._received.tier or self._received.usage.get(TIER_FIELD))
+
+    @property
     def has_counts(self) -> bool:
         """Whether `usage` is the server's own."""
         return read_usage(self._received.usage).completion is not None
@@ -180,6 +187,7 @@ class ReplyReader:
         delta, answer = choice.delta, received.answers[0]
         thought, text = delta.reasoning_content or delta.reasoning or "", delta.content or ""
         received.model, received.provider = event.model or received.model, event.provider or received.provider
+        received.tier = event.service_tier or received.tier
         answer.add_text(thought, text)
         if choice.token_ids is not None:
             answer.add_token_ids(choice.token_ids)

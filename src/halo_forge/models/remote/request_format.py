@@ -2,12 +2,13 @@
 
 The APIs are OpenAI's (https://platform.openai.com/docs/api-reference), Ollama's (https://docs.ollama.com/api) and
 Anthropic's. A setting that the user chose is never left out. A server of an unknown kind gets nothing beyond OpenAI's
-API unless the user asks for it. `RequestFormat.of` gives the first format, `request_body` applies a format, and after a
+API unless the user asks for it. `first_format` gives the first format, `request_body` applies a format, and after a
 rejection `without_rejected` gives the next one to try.
 """
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Container, Mapping
 from dataclasses import dataclass, field, replace
@@ -51,6 +52,8 @@ class RequestFormat:
     may_fall_back: bool = False  # whether chat completions are used if the server does not have `api`
     ollama_context: int | None = None  # the context to ask Ollama for, if its own is too short
     gateway_fields: Mapping[str, object] = field(default_factory=dict)  # see `GATEWAY_FIELDS`
+    ignored: frozenset[str] = frozenset()  # sampling settings that are known to have no effect, even if they are sent
+    plain: RequestFormat | None = None  # the format without the service's documented rules, if it has any
 
     @classmethod
     def of(cls, model: ServedModel, style: PromptStyle, api: Api | None = None) -> RequestFormat:
@@ -71,8 +74,8 @@ class RequestFormat:
 
     @property
     def omitted(self) -> tuple[str, ...]:
-        """The sampling settings that the server refuses."""
-        refused = tuple(setting for setting in _CORE_SETTINGS if setting not in self.names)
+        """The sampling settings that the server refuses or ignores."""
+        refused = tuple(setting for setting in _CORE_SETTINGS if setting not in self.names or setting in self.ignored)
         return (*refused, "stop") if self.max_stops == 0 else refused
 
     @property
@@ -99,6 +102,8 @@ class RequestFormat:
         # Ollama's native API streams by default. Streams from its /v1 API lose the error for a malformed tool call.
         if not self.api.is_ollama_native and not (self.model.kind is OLLAMA and settings.offers_tools):
             fields |= {"stream": True} if self.api in (Api.RESPONSES, Api.MESSAGES) else _STREAMING
+        if settings.reuses_prompts and (name := self.model.rules.cache_field) is not None:
+            fields[name] = ""  # each request has its own `cache_key`
         dropped = self.dropped | ({"stream_options"} if "stream" in self.dropped else set())
         return {name: value for name, value in fields.items() if name not in dropped}
 
@@ -121,6 +126,8 @@ def request_body(
         "top_p": settings.top_p,
         "seed": prompt.sent_seed(request.first_index),
     }
+    if settings.temperature == 0 and (only_top_p := fmt.model.rules.greedy_top_p) is not None:
+        values["top_p"] = only_top_p
     left_to_server = settings.left_to_server or ()
     sampling: JSONObject = {
         fmt.names[name]: values[name] for name in values if name in fmt.names and name not in left_to_server
@@ -130,6 +137,8 @@ def request_body(
     if request.count > 1:
         sampling["n"] = request.count
     optional = fmt.optional_fields(settings)
+    if (name := fmt.model.rules.cache_field) in optional:
+        optional[str(name)] = cache_key(request)
     if fmt.api.is_ollama_native:  # by default, Ollama cuts what does not fit its context
         sampling |= without_none(num_ctx=fmt.ollama_context)
         sampling = {"options": sampling | optional.pop("options", {}), "truncate": False, "shift": False}
@@ -143,6 +152,18 @@ def request_body(
     if body.get("stream") is not True:
         body.pop("stream_options", None)
     return body
+
+
+def request_headers(request: Request, settings: SamplingSettings, fmt: RequestFormat) -> dict[str, str]:
+    """The headers that belong to one request."""
+    name = fmt.model.rules.cache_header
+    return {name: cache_key(request)} if name is not None and settings.reuses_prompts else {}
+
+
+def cache_key(request: Request) -> str:
+    """A key that all steps of an episode share, also after it is resumed: a digest of its index and its task."""
+    task = next((message.content for message in request.prompt.messages if message.role == "user"), "")
+    return hashlib.sha256(f"{request.first_index}\0{task}".encode(errors="surrogatepass")).hexdigest()[:32]
 
 
 def _prompt_fields(prompt: Prompt, fmt: RequestFormat) -> JSONObject:
@@ -196,7 +217,7 @@ def without_rejected(
             return replace(responses_format, names={**responses_format.names, "seed": "seed"})
         return responses_format
     if fmt.may_fall_back and rejected.status in _NO_SUCH_API_STATUSES:  # a proxy may pass on only OpenAI's paths
-        return RequestFormat.of(fmt.model, PromptStyle.CHAT)
+        return replace(RequestFormat.of(fmt.model, PromptStyle.CHAT), ignored=fmt.ignored)
     may_be_base_model = settings.prompt_style is PromptStyle.AUTO and not is_chat
     if rejected.lacks_chat_template and fmt.api is Api.CHAT and may_be_base_model:
         # Switching to completions is safe: with a base model, no chat request can have succeeded yet.
@@ -205,6 +226,9 @@ def without_rejected(
     is_about_content = rejected.is_about_context or rejected.hit_limit_in_thinking or rejected.is_about_policy
     if rejected.status not in (400, 422) or is_about_content:  # no field is at fault
         return None
+    own_names = () if fmt.plain is None else {*fmt.names.values()} - {*fmt.plain.names.values()}
+    if _is_unsupported(rejected) and any(map(rejected.mentions, own_names)):
+        return fmt.plain  # the service's record is outdated
     return (
         _adapt_optional_fields(fmt, rejected, settings)
         or _adapt_sampling_setting(fmt, rejected, user_settings)
@@ -233,10 +257,9 @@ def _adapt_sampling_setting(
 ) -> RequestFormat | None:
     """Try the alternative name of a setting that the error names, or else drop that setting."""
     message = rejected.message.lower()
-    is_unsupported = any(phrase in message for phrase in _UNSUPPORTED_PHRASES)
     refuses_unknown_fields = "extra" in message  # Mistral: "Extra inputs are not permitted"
     for setting in rejected_settings(fmt, rejected):
-        if setting == "max_tokens" and not is_unsupported:
+        if setting == "max_tokens" and not _is_unsupported(rejected):
             continue  # only the value is wrong, and without a limit an answer may be long and expensive
         alternative = _ALTERNATIVE_NAMES.get(setting)
         if setting == "seed" and not refuses_unknown_fields:
@@ -247,6 +270,11 @@ def _adapt_sampling_setting(
             names = {key: name for key, name in fmt.names.items() if key != setting}
             return replace(fmt, names=names, max_samples=1 if setting == "seed" else fmt.max_samples)
     return None
+
+
+def _is_unsupported(rejected: RequestRejected) -> bool:
+    """Whether a refusal is about a field itself, and not about its value."""
+    return any(phrase in rejected.message.lower() for phrase in _UNSUPPORTED_PHRASES)
 
 
 def _adapt_stops(fmt: RequestFormat, rejected: RequestRejected) -> RequestFormat | None:

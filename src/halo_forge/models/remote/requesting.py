@@ -34,6 +34,7 @@ from halo_forge.models.remote.failures import (
     TransientError,
 )
 from halo_forge.models.remote.http import Backoff, ServerClient
+from halo_forge.models.remote.listed_prices import Pricing
 from halo_forge.models.remote.ollama_context import OllamaContext
 from halo_forge.models.remote.opened_thinking import OpenedThinking
 from halo_forge.models.remote.refusals import GeneralRefusalTest, RefusalTest, Refused
@@ -93,6 +94,7 @@ class _Attempts:
     echo: EchoRules | None = None  # other rules for earlier thinking, while they are tried
     rejections: int = 0
     breaks: int = 0
+    is_blocked: bool = False  # whether it gets HTTP 403, while a control request is answered
 
 
 class Requester:
@@ -118,6 +120,7 @@ class Requester:
         user_options: Mapping[str, str],  # each sampling setting that the user set -> its command-line option
         concurrency: int,
         spending: Spending,
+        pricing: Pricing,
     ) -> None:
         self.format = fmt
         self.has_answered = False
@@ -126,7 +129,7 @@ class Requester:
         self._client = client
         self.settings = settings
         self._user_options = user_options
-        self._spending = spending
+        self._spending, self._pricing = spending, pricing
         self._cache_marks = CacheMarks.of(fmt.model, reuses_prompts=settings.reuses_prompts)
         self._accepted_echo_fields: set[str] = set()
         self._chance_statuses: set[int] = {HTTPStatus.SERVICE_UNAVAILABLE}
@@ -140,6 +143,10 @@ class Requester:
         self._tokenizer_test_lock = asyncio.Lock()
         self.opened_thinking = OpenedThinking(fmt.model, self._ask_within_limits)
         self._early_stop = EarlyStop(self.opened_thinking)
+
+    def is_greedy(self, prompt: Prompt) -> bool:
+        """Whether the server gives the same answer each time."""
+        return self.settings.of(prompt).is_greedy and "temperature" not in self.format.omitted
 
     def new_budget(self) -> Budget:
         return Budget(self._client.retry.max_failed_answers)
@@ -334,6 +341,8 @@ class Requester:
 
         if attempts.echo is None and self._adapt_format(prompt, attempts.fmt, rejected):
             return None
+        if await self._drop_documented_rules(attempts, rejected):
+            return None
         if rejected.is_shared_context_full and attempts.concurrency > 1:
             attempts.breaks += 1
             self._throttle.note_overflow(attempts.concurrency)
@@ -344,6 +353,18 @@ class Requester:
         if attempts.echo is None:
             await self._pause_or_give_up(attempts, rejected)
         return None
+
+    async def _drop_documented_rules(self, attempts: _Attempts, rejected: RequestRejected) -> bool:
+        """Fall back to the plain format, if the service refuses even a harmless request in the documented one."""
+        fmt = attempts.fmt
+        is_unexplained = rejected.status in (400, 422) and not (rejected.is_about_context or rejected.is_about_text)
+        if fmt.plain is None or self.has_answered or not is_unexplained:
+            return False
+        if await self._answers_question(attempts.request, fmt):
+            return False
+        if self.format.plain is not None:
+            self.format = replace(fmt.plain, dropped=frozenset(filter(None, [fmt.model.rules.cache_field])))
+        return True
 
     def _current_format(self) -> RequestFormat:
         """The format, with the fields for a gateway that the responses so far have shown."""
@@ -356,13 +377,16 @@ class Requester:
         """Wait before the next attempt, or raise `NoAnswer`, `Refused` or `FatalRefusal` to give up."""
         await self._stop_if_all_are_refused(attempts, rejected)
 
+        if rejected.status == HTTPStatus.FORBIDDEN and not (attempts.is_blocked or rejected.is_about_policy):
+            attempts.is_blocked = await self._answers_question(attempts.request, attempts.fmt)
+
         prompt = attempts.request.prompt
         is_last_attempt = attempts.rejections >= self._client.retry.max_failed_answers or not attempts.budget.attempts
         may_refuse_model_text = prompt.in_conversation and rejected.may_be_refusal
         if may_refuse_model_text:  # control requests decide this, and not the text of the error
             await attempts.test.record_failure(rejected)
         if is_last_attempt or not may_refuse_model_text:
-            may_retry, why = self._classify_rejection(prompt, attempts.fmt, rejected)
+            may_retry, why = self._classify_rejection(attempts, rejected)
             if is_last_attempt or not may_retry:
                 raise NoAnswer(why)
         await asyncio.sleep(self._client.retry.delay_s(attempts.rejections))
@@ -390,7 +414,7 @@ class Requester:
         return refusal
 
     def _sender(self, fmt: RequestFormat) -> Sender:
-        shared = self._early_stop, self.limits, self._spending, self._cache_marks, self.opened_thinking
+        shared = self._early_stop, self.limits, self._spending, self._cache_marks, self.opened_thinking, self._pricing
         return Sender(self._client, self.settings, fmt, *shared)
 
     def _refusal_test(self, request: Request) -> RefusalTest:
@@ -441,13 +465,14 @@ class Requester:
                 self.checks.switch_refusal = rejected.message
         return self.format is not fmt
 
-    def _classify_rejection(self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected) -> tuple[bool, str]:
+    def _classify_rejection(self, attempts: _Attempts, rejected: RequestRejected) -> tuple[bool, str]:
         """(Whether a retry may help, the error text for the samples). Raises if no request can work."""
+        prompt, fmt = attempts.request.prompt, attempts.fmt
         base, model = self._client.base, fmt.model.name
         if rejected.is_shared_context_full:
             return True, f"the server's context was full each time ({rejected.message}); give it a longer one"
         why = f"the server refused the prompt: {rejected.message}"
-        if rejected.is_about_policy:
+        if rejected.is_about_policy or (attempts.is_blocked and rejected.status == HTTPStatus.FORBIDDEN):
             self.moderated_ids.add(prompt.id)
             return True, why
         if rejected.is_about_context:

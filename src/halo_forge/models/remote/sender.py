@@ -16,11 +16,11 @@ from halo_forge.models.remote.cache_marks import CacheMarks
 from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
 from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_server_error, may_be_billed
 from halo_forge.models.remote.http import Backoff, Reader, ServerClient
-from halo_forge.models.remote.listed_prices import with_listed_cost
+from halo_forge.models.remote.listed_prices import Pricing
 from halo_forge.models.remote.opened_thinking import OpenedThinking
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.reply import Choice, ReplyReader, StartReader
-from halo_forge.models.remote.request_format import RequestFormat, request_body
+from halo_forge.models.remote.request_format import RequestFormat, request_body, request_headers
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_kinds import OLLAMA, Api
 from halo_forge.models.remote.server_limits import ServerLimits
@@ -41,6 +41,9 @@ class _PaidReader(Reader[T_co], Protocol):
 
     @property
     def has_counts(self) -> bool: ...
+
+    @property
+    def tier(self) -> str | None: ...
 
 
 def control_question(prompt: Prompt) -> Prompt:
@@ -65,6 +68,7 @@ class Sender:
     spending: Spending
     cache_marks: CacheMarks
     opened_thinking: OpenedThinking
+    pricing: Pricing
 
     async def send(
         self, request: Request, max_tokens: int | None, held_back: str = "", *, is_test: bool = False
@@ -84,7 +88,10 @@ class Sender:
             is_short = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
             if (tokens := choices[0].usage.completion) and not (is_test or is_short):
                 self.spending.note_answer(booking, tokens)
-            return [replace(choice, usage=self._priced(choice.usage), seconds=seconds) for choice in choices]
+            return [
+                replace(choice, usage=self.pricing.of_reply(choice.usage, reader.tier), seconds=seconds)
+                for choice in choices
+            ]
 
         body = request_body(request, self.settings, self.fmt, max_tokens)
         is_marked = self.cache_marks.are_sent and self.fmt.api is Api.CHAT
@@ -132,11 +139,12 @@ class Sender:
     async def _post(self, request: Request, body: JSONObject, reader: _PaidReader[T], booking: Booking) -> T:
         api = self.fmt.api
         url = f"{self.client.root if api.is_ollama_native else self.client.base}{api.value}"
+        headers = request_headers(request, self.settings, self.fmt)
         await self.spending.book(booking, len(request.prompt.messages))
 
         is_broken, stopped_answers = True, 0
         try:
-            answer = await self.client.request_once(url, body, reader, as_anthropic=api is Api.MESSAGES)
+            answer = await self.client.request_once(url, body, reader, headers, as_anthropic=api is Api.MESSAGES)
         except (RequestRejected, TransientError) as failure:
             is_broken = failure.has_broken_off = may_be_billed(
                 failure, at_once=self.spending.has_ended_at_once(booking)
@@ -158,7 +166,7 @@ class Sender:
     def _booking(self, request: Request, max_tokens: int | None) -> Booking:
         prompt = self.limits.estimated_tokens(request.prompt)
         limit = max_tokens or tokens_left(request.prompt, self.settings, self.fmt.style)
-        return Booking(Usage(prompt, request.count * limit, cache_write=prompt), self._priced)
+        return Booking(Usage(prompt, request.count * limit, cache_write=prompt), self.pricing.at_most)
 
     def _settle(self, booking: Booking, reader: _PaidReader[T], stopped_answers: int, *, is_broken: bool) -> None:
         usage = reader.usage
@@ -168,12 +176,8 @@ class Sender:
         elif usage is None:
             self.spending.settle(booking)
         else:
-            usage = self._priced(replace(usage, prompt=usage.prompt or booking.most.prompt))
+            usage = self.pricing.of_reply(replace(usage, prompt=usage.prompt or booking.most.prompt), reader.tier)
             self.spending.settle(booking, usage, is_estimate=not reader.has_counts)
-
-    def _priced(self, usage: Usage) -> Usage:
-        model = self.fmt.model
-        return usage if model.prices or self.client.is_local else with_listed_cost(self.client.base, model.name, usage)
 
     def _reader(self, request: Request, max_tokens: int | None) -> ReplyReader:
         prompt = request.prompt

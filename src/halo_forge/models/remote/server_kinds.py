@@ -8,6 +8,7 @@ from enum import Enum, auto
 from pathlib import Path
 
 from halo_forge.models.chat_template import ChatTemplate
+from halo_forge.models.remote.services import NO_RULES, Rules
 from halo_forge.types import Prices
 
 MIN_TOKEN_LIMIT = 16  # some models refuse a lower limit on the tokens of an answer
@@ -165,6 +166,9 @@ class ServedModel:
     # template variables that requests must set, because the server overrides their defaults
     template_defaults: Mapping[str, object] = field(default_factory=dict)
     parallel: int | None = None  # how many requests LM Studio runs at once, if it has loaded the model
+    rules: Rules = NO_RULES  # those that its service documents
+    ignored: frozenset[str] = frozenset()  # the sampling settings that its card leaves out of the supported ones
+    billed_as: str | None = None  # the model whose price an alias has
 
     @property
     def concurrency(self) -> int:

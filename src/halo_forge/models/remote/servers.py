@@ -14,6 +14,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import quote
 
@@ -38,9 +39,10 @@ from halo_forge.models.remote.server_kinds import (
     VLLM,
     Api,
     ServedModel,
+    ServerKind,
     kind_of,
 )
-from halo_forge.models.remote.services import LOCAL_SERVICES, SERVICES
+from halo_forge.models.remote.services import CONTEXT_KEYS, LOCAL_SERVICES, NO_RULES, SERVICES, Rules
 from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
@@ -52,6 +54,7 @@ _NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
 _OWNERS_IGNORING_NAME = (LLAMACPP.owned_by, LM_STUDIO.owned_by, "koboldcpp")
 # The keys of a listed model that show the kind of server.
 _SERVER_KEYS = ("id", "owned_by", "type", "display_name", "top_provider")
+_SAMPLING = ("temperature", "top_p", "seed")
 _WEIGHT_FACTS = ("n_params", "n_vocab", "size")  # the keys of a llama-server's card that describe the weights
 _MAX_HEADER_BYTES = 32 * 2**20  # the largest plausible GGUF header, including the vocabulary
 _OLLAMA_SLOT_FIX = (0, 33)  # the first Ollama version that frees a slot after a parser error
@@ -85,11 +88,13 @@ async def find_served_model(
     """Find the requested model and the kind of server. A dry run does not test a model that is not listed."""
     cards: list[JSONObject] = []
     connection_error: ModelError | None = None
+    list_refusal: str | None = None
     try:
         cards = await list_models(client)
     except RequestRejected as rejected:
         if address.model is None or (dry_run and rejected.status == _NO_VALID_KEY):
             raise rejection_error(rejected, address, None) from rejected
+        list_refusal = rejected.message
     except EngineError as error:
         connection_error = unreachable_error(error, address)
         if address.model is None or dry_run:
@@ -103,6 +108,10 @@ async def find_served_model(
     for card in cards:
         if _is_named(card, name):
             return await _from_card(client, card, cards)
+    rules = address.rules_for(name)
+    listed_name = name.rpartition(":")[0] if rules.has_suffixes else rules.list_prefix + name
+    if (listed := next((card for card in cards if card["id"] == listed_name), None)) is not None:
+        return replace(await _from_card(client, listed, cards), name=name)
 
     if cards and address.service == SERVICES["lmstudio"]:
         await _require_in_lm_studio(client, name, cards)
@@ -116,6 +125,10 @@ async def find_served_model(
         else:
             answered_as = await _send_test_request(client, name, style)
     except RequestRejected as rejected:
+        if rejected.status == HTTPStatus.BAD_REQUEST and rejected.message == list_refusal:  # as for a wrong key
+            variable = address.key_variable(os.environ) or address.key_variables[0]
+            what = f"the server at {address.base} refuses even the list of its models: {rejected.message}"
+            raise ModelError(f"{what}; check that {variable} has a valid key for it") from rejected
         # A 400 or 422 that does not name the model is about another field, which real requests will adapt.
         is_wrong_name = rejected.status not in (400, 422) or name in rejected.message
         if is_wrong_name and not rejected.asks_for_responses_api:
@@ -188,7 +201,14 @@ async def _unlisted_model(
             return replace(model, name=name)
         return replace(model, name=name, aliases=frozenset(), answered_as=card["id"])
     model = await _from_card(client, {key: card[key] for key in _SERVER_KEYS if key in card}, cards=())
-    return replace(model, name=name, aliases=frozenset(), answered_as=answered_as)
+    return replace(
+        model, name=name, aliases=frozenset(), answered_as=answered_as, rules=_rules(client, model.kind, name)
+    )
+
+
+def _rules(client: ServerClient, kind: ServerKind, model: str) -> Rules:
+    """A service's variable may lead to the user's own server, which has rules of its own."""
+    return client.address.rules_for(model) if kind is OTHER else NO_RULES
 
 
 async def default_sampling(client: ServerClient, address: Address) -> dict[str, float] | None:
@@ -246,12 +266,16 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
     template = props.get("chat_template") if kind.renders_template else None
     tokens = {key: str(props.get(key) or "") for key in ("bos_token", "eos_token")}
     facts = {key: count for key in _WEIGHT_FACTS if (count := count_in(card.get("meta"), key))}
-    context = count_in(card, "max_model_len", "max_input_tokens") or count_in(card.get("meta"), "n_ctx")
+    context = count_in(card, *CONTEXT_KEYS) or count_in(card.get("meta"), "n_ctx")
     parallel = None
     if kind is LM_STUDIO and cards:
         listed = await lm_studio.listed_model(client, name)
         context, parallel, facts = listed.context or context, listed.parallel, listed.weights
     is_anthropics_card = owner is None and card.get("type") == "model" and "display_name" in card
+    supported, billed_as = (
+        card.get("supported_parameters") or None,
+        card.get("billing_model_name"),
+    )  # OpenRouter, Mistral
     deployments = await litellm_deployments(client, card) if cards else []
     return ServedModel(
         name,
@@ -272,6 +296,9 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
         weights_path=str(card["root"]) if kind is VLLM and card.get("root") else None,
         facts=facts,
         parallel=parallel,
+        rules=_rules(client, kind, name),
+        ignored=frozenset(_SAMPLING).difference(map(str, supported)) if isinstance(supported, list) else frozenset(),
+        billed_as=billed_as if isinstance(billed_as, str) else None,
     )
 
 

@@ -1,4 +1,4 @@
-"""The services that ``--model SERVICE:NAME`` can name, with their addresses and their variables. It sends nothing.
+"""The services that ``--model SERVICE:NAME`` can name, with their addresses, variables and documented rules.
 
 The variables are those of each service's own SDK. Where that has none for the address, it is LiteLLM's. The launcher of
 the container imports this module, so it has to stay light.
@@ -7,9 +7,80 @@ the container imports this module, so it has to stay light.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Mapping
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Literal
 from urllib.parse import urlsplit
+
+
+@dataclass(frozen=True, slots=True)
+class Family:
+    """The documented rules of the models whose names match `pattern` at their start. Sampling settings are by name.
+
+    Attributes:
+        thinks: whether they think unless they are told not to.
+        refuses, ignores: the settings that they answer with an error, and those that they accept without any effect.
+        refuses_in_thinking, ignores_in_thinking: further ones, while they think.
+        thinking_type: how Anthropic's field ``thinking`` switches it on.
+        tools_need_responses: whether they take tools only in the Responses API, while they think.
+    """
+
+    pattern: str
+    _: KW_ONLY
+    thinks: bool = False
+    refuses: tuple[str, ...] = ()
+    ignores: tuple[str, ...] = ()
+    refuses_in_thinking: tuple[str, ...] = ()
+    ignores_in_thinking: tuple[str, ...] = ()
+    thinking_type: Literal["adaptive", "budget"] | None = None
+    tools_need_responses: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rules:
+    """What a service documents about its requests and its list of models. A refusal still corrects an outdated rule.
+
+    Attributes:
+        own_models: matches its own models. If this is set, any other model at another address gets none of the rules.
+        field_names: its names for sampling settings in chat completions.
+        lacks: the optional fields of chat completions that it refuses.
+        families: the first that matches applies.
+        greedy_top_p: the only top-p that it takes at temperature 0.
+        responses_efforts: the reasoning efforts that only its Responses API has.
+        cache_field, cache_header: for the key by which it finds a conversation in its prompt cache.
+        list_prefix: what its list puts before each name.
+        has_suffixes: whether a listed name may be followed by ``:SUFFIX``.
+    """
+
+    own_models: str | None = None
+    field_names: Mapping[str, str] = field(default_factory=dict, hash=False)
+    lacks: tuple[str, ...] = ()
+    families: tuple[Family, ...] = ()
+    greedy_top_p: float | None = None
+    responses_efforts: tuple[str, ...] = ()
+    cache_field: str | None = None
+    cache_header: str | None = None
+    list_prefix: str = ""
+    has_suffixes: bool = False
+
+    def family_of(self, model: str) -> Family:
+        name = model.removeprefix(self.list_prefix)
+        return next((family for family in self.families if re.match(family.pattern, name)), Family(""))
+
+
+NO_RULES = Rules()
+TIER_FIELD = "service_tier"  # of a request and its reply. It changes the price and the speed, and no answer
+CONTEXT_KEYS = (
+    "max_model_len",  # vLLM
+    "max_input_tokens",  # Anthropic
+    "max_context_length",  # Mistral
+    "context_window",  # Groq
+    "context_length",  # OpenRouter and Together
+)
+"""The keys under which lists of models state a context. Gateways copy them, so all are read at any server."""
+_RANDOMNESS = ("temperature", "top_p")
+_THINKING_SWITCHES = ("chat_template_kwargs", "thinking", "reasoning")
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +110,7 @@ class Service:
     price_list: str | None = None
     start_command: str | None = None
     fetch_command: str | None = None
+    rules: Rules = NO_RULES
 
     @property
     def is_local(self) -> bool:
@@ -96,6 +168,22 @@ _ALL = (
         key_variables=("OPENAI_API_KEY",),
         domains=("api.openai.com",),
         model_prefixes=("gpt-",),
+        rules=Rules(
+            own_models=r"gpt-\d|o\d",  # OPENAI_BASE_URL may lead to any server
+            field_names={"max_tokens": "max_completion_tokens"},
+            lacks=_THINKING_SWITCHES,
+            families=(
+                Family(r"gpt-5-chat"),
+                Family(
+                    r"gpt-(5\.[6-9]|[6-9])", thinks=True, refuses_in_thinking=_RANDOMNESS, tools_need_responses=True
+                ),
+                Family(r"gpt-5\.4(?!-pro)", refuses_in_thinking=_RANDOMNESS, tools_need_responses=True),
+                Family(r"gpt-5\.[1-3](?!-(pro|chat|codex))", refuses_in_thinking=_RANDOMNESS),
+                Family(r"gpt-5|o\d", thinks=True, refuses_in_thinking=_RANDOMNESS),
+            ),
+            responses_efforts=("max",),
+            cache_field="prompt_cache_key",
+        ),
     ),
     Service(
         "anthropic",
@@ -106,6 +194,30 @@ _ALL = (
         domains=("api.anthropic.com",),
         other_names=("claude",),
         model_prefixes=("claude-",),
+        rules=Rules(
+            families=(
+                Family(
+                    r"claude-(fable|mythos|opus-4-[7-9]|[a-z]+-[5-9])",
+                    refuses=_RANDOMNESS,
+                    ignores=("seed",),
+                    thinking_type="adaptive",
+                ),
+                Family(
+                    r"claude-[a-z]+-4-6",
+                    refuses=("top_p",),
+                    ignores=("seed",),
+                    refuses_in_thinking=_RANDOMNESS,
+                    thinking_type="adaptive",
+                ),
+                Family(
+                    r"claude-[a-z]+-4-[15]\b",
+                    refuses=("top_p",),
+                    ignores=("seed",),
+                    refuses_in_thinking=_RANDOMNESS,
+                    thinking_type="budget",
+                ),
+            ),
+        ),
     ),
     Service(
         "gemini",
@@ -117,6 +229,14 @@ _ALL = (
         domains=("generativelanguage.googleapis.com",),
         other_names=("google",),
         model_prefixes=("gemini-",),
+        rules=Rules(
+            lacks=_THINKING_SWITCHES,
+            families=(
+                Family(r"gemini-(3\.[5-9]-flash|[4-9])", refuses=("seed",), ignores=_RANDOMNESS),
+                Family(r"gemini-", refuses=("seed",)),
+            ),
+            list_prefix="models/",
+        ),
     ),
     Service(
         "openrouter",
@@ -125,6 +245,7 @@ _ALL = (
         root_variable="OPENROUTER_API_BASE",
         key_variables=("OPENROUTER_API_KEY",),
         domains=("openrouter.ai",),
+        rules=Rules(cache_field="session_id", has_suffixes=True),
     ),
     Service(
         "deepseek",
@@ -135,6 +256,12 @@ _ALL = (
         key_variables=("DEEPSEEK_API_KEY",),
         domains=("api.deepseek.com",),
         model_prefixes=("deepseek-",),
+        rules=Rules(
+            families=(
+                Family(r"deepseek-(reasoner|flash|v[4-9])", thinks=True, ignores_in_thinking=_RANDOMNESS),
+                Family(r"deepseek-", ignores_in_thinking=_RANDOMNESS),
+            ),
+        ),
     ),
     Service(
         "mistral",
@@ -144,6 +271,12 @@ _ALL = (
         key_variables=("MISTRAL_API_KEY",),
         domains=("mistral.ai",),
         model_prefixes=("mistral-",),
+        rules=Rules(
+            field_names={"seed": "random_seed"},
+            lacks=("stream_options", *_THINKING_SWITCHES),
+            greedy_top_p=1.0,
+            cache_field="prompt_cache_key",
+        ),
     ),
     Service(
         "xai",
@@ -154,6 +287,7 @@ _ALL = (
         domains=("api.x.ai",),
         other_names=("grok", "x-ai"),
         model_prefixes=("grok-",),
+        rules=Rules(cache_header="x-grok-conv-id"),
     ),
     Service(
         "groq",
@@ -163,6 +297,7 @@ _ALL = (
         root_variable="GROQ_BASE_URL",
         key_variables=("GROQ_API_KEY",),
         domains=("api.groq.com",),
+        rules=Rules(lacks=_THINKING_SWITCHES),
     ),
     Service(
         "together",

@@ -11,8 +11,8 @@ from halo_forge.types.usage import Usage
 def read_usage(usage: JSONObject) -> Usage:
     details = usage.get("prompt_tokens_details") or usage.get("input_tokens_details")
     cached = count_in(details, "cached_tokens")  # OpenAI
-    if cached is None:
-        cached = count_in(usage, "prompt_cache_hit_tokens", "cache_read_input_tokens")  # DeepSeek, Anthropic
+    if cached is None:  # DeepSeek, Anthropic, Together
+        cached = count_in(usage, "prompt_cache_hit_tokens", "cache_read_input_tokens", "cached_tokens")
     # OpenRouter and Anthropic also count the tokens that were written to the cache.
     cache_writes = count_in(details, "cache_write_tokens") or count_in(usage, "cache_creation_input_tokens")
     return Usage(*_token_counts(usage), cached=cached, cache_write=cache_writes or None, dollars=_stated_cost(usage))
