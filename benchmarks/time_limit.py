@@ -106,7 +106,7 @@ def one_suite(pair: list[dict[str, Answer]], at_once: int, draw: random.Random) 
         clock.now += model.run(seconds, target)
         return None if len(model.ended) == len(fast) else (len(model.counted()), len(model.ended) - before)
 
-    in_rounds(draw.sample(list(models), 2), clock, advance, lambda: clock.now)
+    in_rounds(draw.sample(list(models), 2), clock, advance, clock=lambda: clock.now)
     counts = {
         name: {key: ProblemCount(n=1, c=int(passed)) for key, passed in model.counted().items()}
         for name, model in models.items()

@@ -35,7 +35,7 @@ The first pattern that matches the start of a model's name applies.
 
 def page() -> str:
     """The page as Markdown."""
-    addresses, rules, families = [], [], []
+    addresses, rules, families = [], [], list[str]()
     for name, service in SERVICES.items():
         keys = ", else ".join(f"`{variable}`" for variable in service.key_variables)
         addresses.append(f"| `{name}` | `{service.url({})}` | `{service.root_variable}` | {keys} |\n")

@@ -31,7 +31,7 @@ def answer_state(answer: AnswerProgress) -> str:
 def writing_title(count: int, *, is_running: bool) -> str:
     if is_running:
         return f"{pluralise(count, 'answer')} being written"
-    return f"{pluralise(count, 'unfinished answer')}, which the same command continues"
+    return f"{pluralise(count, 'unfinished answer is', 'unfinished answers are')} kept"
 
 
 def writing_summary(answers: Sequence[AnswerProgress]) -> str:

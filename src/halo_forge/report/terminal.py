@@ -293,8 +293,9 @@ def _usage_lines(result: Result) -> Iterator[Text]:
     about = "about " if tokens.estimated else ""
     if tokens.completion is not None:
         speed = "" if tokens.per_second is None else f", {tokens.per_second:.0f} tokens/s"
+        part = "" if result.beginning is None else " for the samples that count"
         thought = f", of them {tokens.thinking:,} of thinking" if tokens.thinking else ""
-        yield Text(f"{about}{tokens.completion:,} tokens generated{thought}{speed}")
+        yield Text(f"{about}{tokens.completion:,} tokens generated{part}{thought}{speed}")
     if tokens.loops:
         yield Text(f"{pluralise(tokens.loops, 'answer was', 'answers were')} ended in a loop")
     if tokens.estimated:
@@ -314,6 +315,8 @@ def _usage_lines(result: Result) -> Iterator[Text]:
     if (spending := result.spending) is not None and spending.estimated:
         known, estimated = format_dollars(spending.known), format_dollars(spending.estimated)
         yield Text(f"spent in all: {known} as counted, and an estimated {estimated} for requests without counts")
+    elif spending is not None and result.beginning is not None:
+        yield Text(f"spent in all: {format_dollars(spending.known)}, with the answers that do not count yet")
     if (repeats := result.samples.repeats) and is_verbose():
         yield Text(f"judged once: {pluralise(repeats, 'sample')} repeated a program, and got its verdict")
     phases = [

@@ -38,7 +38,7 @@ VISIBLE_TESTS = "visible_tests"
 MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE = "allow more with --think-budget", "allow more with --max-tokens"
 _LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
 _HIGH_TEMPERATURE = 1.5
-_MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time again"
+MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time again"
 _NOTABLE_REDRAWN_SHARE = 0.02  # fewer move a score by less than two points
 _ONLY_COMPILED = Caveat("only_compiled", "there are no tests, so answers were only compiled")
 _NEARLY_ALL = 0.7  # of the programs. Some answers print their own examples
@@ -157,10 +157,10 @@ def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
         what = f"NOT COMPLETE: {pluralise(missing, 'sample is', 'samples are')} missing; {covered}"
         yield Caveat("incomplete", what, HOW_TO_RESUME, samples=missing)
     elif result.total:
-        yield Caveat("time_limit", f"--max-time is over; {covered}", _MORE_TIME_ADVICE)
+        yield Caveat("time_limit", f"--max-time is over; {covered}", MORE_TIME_ADVICE)
     else:
         what = f"NO SCORE: --max-time is over, and a score needs the answers to the first {MIN_PROBLEMS} problems"
-        yield Caveat("too_few_answers", what, _MORE_TIME_ADVICE)
+        yield Caveat("too_few_answers", what, MORE_TIME_ADVICE)
 
 
 def _counted_part(result: Result, beginning: CountedBeginning) -> str:

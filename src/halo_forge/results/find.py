@@ -96,10 +96,19 @@ def load_results(
                 raise _unfinished_error(result)
             found.append(result)
         results += _in_order(found, by_stage=by_stage)
-    results = harbor.join_jobs(results, notes)
+    results = harbor.join_jobs(results if is_gate else _with_scores(results, notes), notes)
     notes += _missed_by_pattern(sources, seen)
     results = _in_order(results, by_stage=by_stage) if is_pattern else results
     return LoadedResults(with_unique_names(swe_bench.narrow_reports(results, notes)), notes)
+
+
+def _with_scores(results: list[Result], notes: list[str]) -> list[Result]:
+    """Leave out the runs whose time has ended before their first score. Nothing else would have common problems."""
+    without_score = [result for result in results if result.ended_at_time_limit and not result.total]
+    if len(without_score) == len(results):
+        return results
+    notes += [f"{quote_path(result.path)} is left out, because it has no score yet" for result in without_score]
+    return [result for result in results if result.total or not result.ended_at_time_limit]
 
 
 def _import(path: str, notes: list[str], *, is_optional: bool) -> Sequence[Result]:

@@ -24,6 +24,7 @@ from halo_forge.errors import (
     stop_if_cancelled,
 )
 from halo_forge.problems.task_edits import dropped_tasks
+from halo_forge.results.caveats import MORE_TIME_ADVICE
 from halo_forge.results.schema import CountedBeginning, Result
 from halo_forge.results.summary import summarize
 from halo_forge.runs.costs import with_spending
@@ -52,7 +53,7 @@ from halo_forge.store.identity import earlier_times
 from halo_forge.store.lines import intact_lines
 from halo_forge.store.record import ModelRecord
 from halo_forge.store.steps import decode_step
-from halo_forge.types import JSONObject, SampleKeys
+from halo_forge.types import Caveat, JSONObject, SampleKeys
 from halo_forge.types.events import Listener, Note, NoteKind
 
 _BUSY_MACHINE = "the machine was busy: programs waited most of their time for a CPU, which changes no verdict"
@@ -199,11 +200,22 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
         beginning=beginning,
         at_time_limit=done.has_time_limit and beginning is not None,
     )
-    result = add_tries(_with_options(result, spec), problems, store, work.prices)
-    if done.has_time_limit and result.total_missing:  # perhaps only later tries
-        result = result.model_copy(update={"ended_at_time_limit": True})
+    result = _with_options(result, spec)
+    with_all_tries = add_tries(result, problems, store, work.prices)
+    if done.has_time_limit and (cut := [number for number, one in with_all_tries.later_tries.items() if one.missing]):
+        with_all_tries = add_tries(_before_try(result, cut[0]), problems, store, work.prices)
+    result = with_all_tries
     result = with_spending(result, store.files, work.prices)
     return result if session.cancel.is_set() else with_failing_references(result, work.judging, spec, session.listener)
+
+
+def _before_try(result: Result, number: int) -> Result:
+    """A result without the try in which the time has ended. Its quick answers would make the rate too high."""
+    what = f"--max-time is over before try {number} has ended, so the result leaves that try out"
+    result = result.with_caveats([*result.caveats, Caveat("time_limit", what, MORE_TIME_ADVICE)])
+    return result.with_run(replace(result.run_record, tries=number - 1)).model_copy(
+        update={"ended_at_time_limit": True}
+    )
 
 
 def _counted_part(work: RunWork, store: RunStore, done: WorkDone) -> tuple[Scope, CountedBeginning] | None:

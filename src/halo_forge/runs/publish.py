@@ -136,7 +136,7 @@ def publish(
         atomic_write(outputs.sample_results, (f"{json.dumps(line)}\n".encode() for line in without_nan))
         listener(Note(f"results of each sample: {outputs.sample_results}"))
     track_result(result, trackers, listener, cancel)
-    if outputs.page is not None and (result.total or not result.ended_at_time_limit):
+    if outputs.page is not None:
         write_page(outputs.page, Path(result.path), listener)
 
 
@@ -162,7 +162,7 @@ def write_comparison_page(page: Path, comparison: Comparison | Leaderboard, list
 
 def track_result(result: Result, trackers: Sequence[str], listener: Listener, cancel: threading.Event) -> None:
     """Log a run's result to the trackers, if it is complete."""
-    if trackers and (result.total_missing or result.total_unscored):
+    if trackers and (result.total_missing or result.total_unscored or result.ended_at_time_limit):
         listener(Note(f"not logged to {', '.join(trackers)}: the result is not complete"))
     elif trackers:
         from halo_forge.report.tracking.record import record_of

@@ -66,6 +66,7 @@ class StoppedAnswers:
     on_continue: Callable[[], None]
     _marks: dict[SampleKey, Anomaly] = field(default_factory=dict, init=False)
     _has_continued: bool = field(default=False, init=False)
+    _has_warned: bool = field(default=False, init=False)
 
     def requests(self, requests: Iterable[GenerationRequest]) -> Iterator[GenerationRequest]:
         """`requests`, in which each answer that continues has its own."""
@@ -74,7 +75,8 @@ class StoppedAnswers:
             indices = range(request.first_index, request.first_index + request.count)
             starts = {index: self._start_of(request, index, question) for index in indices}
             for index, start in starts.items():
-                self.running.admit((problem.id, index), question, 0 if start is None else start.n_tokens or 0)
+                key, tokens = (problem.id, index), 0 if start is None else start.n_tokens or 0
+                self.running.admit(key, question, tokens, is_redrawn=self._marks.get(key) is Anomaly.REDRAWN)
 
             for start, group in groupby(indices, starts.get):
                 same = list(group)
@@ -99,6 +101,10 @@ class StoppedAnswers:
             self._announce()
             self._marks[start.key] = Anomaly.CONTINUED
             return start
+        if not self._has_warned:
+            self._has_warned = True
+            what = f"the unfinished answer to '{problem.id}' cannot be continued, so such answers start again"
+            self.listener(Note.warning(f"{what}; let the run go on without a stop until they end"))
         if cut is None and not is_reproducible(self.engine, settings):
             self._marks[start.key] = Anomaly.REDRAWN
         return cut

@@ -187,6 +187,7 @@ class RunningAnswer:
 class _Admitted(NamedTuple):
     question: str
     earlier_tokens: int
+    is_redrawn: bool
 
 
 class RunningAnswers:
@@ -203,9 +204,12 @@ class RunningAnswers:
         self._reported: dict[SampleKey, tuple[RunningAnswer, int, int]] = {}  # with its pieces and ids by then
         self._lock = threading.Lock()
 
-    def admit(self, key: SampleKey, question: str, earlier_tokens: int = 0) -> None:
-        """Say that a stop may keep this answer, and how many of its tokens an earlier session has written."""
-        self._admitted[key] = _Admitted(question, earlier_tokens)
+    def admit(self, key: SampleKey, question: str, earlier_tokens: int = 0, *, is_redrawn: bool = False) -> None:
+        """Say that a stop may keep this answer, and how many of its tokens an earlier session has written.
+
+        An answer that replaces a stopped one is kept however short it is, so that the next session knows of that too.
+        """
+        self._admitted[key] = _Admitted(question, earlier_tokens, is_redrawn)
 
     def enter(self, answer: RunningAnswer) -> None:
         with self._lock:
@@ -256,6 +260,6 @@ class RunningAnswers:
 
         admitted = self._admitted.get(key)
         is_long = added.n_tokens >= _KEPT_TOKENS or time.monotonic() - answer.started >= _KEPT_AFTER_S
-        if admitted is not None and (is_long or admitted.earlier_tokens):
+        if admitted is not None and (is_long or admitted.earlier_tokens or admitted.is_redrawn):
             added = replace(added, question=admitted.question)
         return added.after(answer.start) if is_new else added

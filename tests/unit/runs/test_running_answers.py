@@ -97,6 +97,12 @@ def test_an_answer_that_the_server_cannot_continue_is_drawn_again(greedy: bool |
     assert (result.passed, line["text"], line.get("anomalies")) == (0, WRONG, anomalies)
 
 
+def test_a_second_stop_does_not_hide_that_an_answer_was_drawn_again() -> None:
+    stopped(pausing(Writer(THOUGHT), 600), 600)
+    stopped(pausing(Writer(THOUGHT, continues=False), 100), 100)
+    assert finished(Writer(THOUGHT, continues=False))[1]["anomalies"] == ["redrawn"]
+
+
 def test_an_answer_is_drawn_again_if_the_template_drops_its_thinking() -> None:
     def dropping(number: int, body: Body) -> Act:
         if len(body["messages"][-1].get("reasoning_content", "")) < 1000:

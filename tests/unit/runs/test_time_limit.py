@@ -54,12 +54,14 @@ def model(stalls: Collection[str] = (), fails: Collection[str] = ()) -> Callable
     return act
 
 
-def until_judged(server: Server, judged: int, monkeypatch: pytest.MonkeyPatch, **settings: Any) -> Result:
+def until_judged(
+    server: Server, judged: int, monkeypatch: pytest.MonkeyPatch, try_number: int = 1, **settings: Any
+) -> Result:
     """A run whose time ends when it has so many verdicts."""
     is_over = threading.Event()
 
     def listener(event: Event) -> None:
-        if isinstance(event, Progress) and event.judged >= judged:
+        if isinstance(event, Progress) and event.judged >= judged and event.try_number == try_number:
             is_over.set()
 
     with monkeypatch.context() as patch:
@@ -105,6 +107,24 @@ def test_too_few_answers_give_no_score(monkeypatch: pytest.MonkeyPatch) -> None:
         result = until_judged(server, 19, monkeypatch, html="r.html")
     assert (result.pass_at_k[1], result.is_done, kinds(result)) == (None, False, ["too_few_answers"])
     assert "NO SCORE" in str(hf.load_result("r.json"))
+    assert "NO SCORE" in Path("r.html").read_text()
+
+    with serving(model()) as server:
+        run(model=server.url, samples=1, output="whole.json")
+    assert [one.total for one in load_results(["r.json", "whole.json"]).results] == [20]
+
+
+def test_a_try_that_the_limit_interrupts_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    def slow_when_wrong(number: int, body: Body) -> Act:
+        is_first = len(body["messages"]) == 1
+        return model(stalls=() if is_first else ORDER[:10], fails=ORDER if is_first else ())(
+            number, body | {"messages": body["messages"][:1]}
+        )
+
+    with serving(slow_when_wrong) as server:
+        result = until_judged(server, 10, monkeypatch, try_number=2, tries=2, concurrency=20)
+    assert (result.pass_at_k[1], result.pass_after_tries, result.is_done) == (0, {}, True)
+    assert ("time_limit" in kinds(result), has_its_verdicts(result)) == (True, True)
 
 
 def test_a_comparison_uses_the_problems_that_all_have(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -179,7 +199,7 @@ def test_a_slow_model_gets_more_of_the_time_and_the_same_problems(stored: int, m
         turns.append(name)
         return answers[name], new
 
-    rounds.in_rounds(paces, Deadline(8 * 3600), advance, lambda: now[0])
+    rounds.in_rounds(paces, Deadline(8 * 3600), advance, stored, lambda: now[0])
     assert now[0] < 8 * 3600 + 60
     assert min(answers.values()) - stored > 0.95 * 8 * 3600 / sum(paces.values())
     assert len(turns) < 25
@@ -196,14 +216,14 @@ def test_a_suite_ranks_at_its_limit_and_the_next_command_repeats_no_answer() -> 
             @property
             def seconds_left(self) -> float:
                 asked = [name_in(one.body) for one in good.asked]
-                return 0 if ORDER[7] in asked else 8 if ORDER[4] in asked and len(bad.asked) > 5 else 1000
+                return 0 if ORDER[7] in asked else 8 if ORDER[5] in asked and len(bad.asked) > 6 else 1000
 
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr("halo_forge.runs.experiments.suite.Deadline", AtStall)
             patch.setattr(rounds._Runner, "pace", property(lambda runner: len(runner.key[0])))  # "good" comes last
             first = run_suite(read_suite(suite | {"max_time": "1h"}), ignore, threading.Event())
         assert not first.failures
-        assert {row.total for row in first.table.benchmarks["p"].rows} <= {5, 6, 7}
+        assert {row.total for row in first.table.benchmarks["p"].rows} <= {6, 7}
 
         stalls.clear()
         second = run_suite(read_suite(suite | {"max_time": "1h"}), ignore, threading.Event())

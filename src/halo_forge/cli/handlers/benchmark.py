@@ -101,7 +101,7 @@ def _update(before: Result, settings: Mapping[str, Any]) -> int:
         after = execute(spec, display, cancel)
 
     old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
-    rest = ", and not complete" if after.missing else ""
+    rest = ", and not complete" if after.missing and not after.is_done else ""
     out().print(f"{quote_path(after.path)}: pass@1 was {old}, and is {new}{rest}", soft_wrap=True)
     return _exit_status(after)
 

@@ -23,7 +23,7 @@ from halo_forge.models.remote.server_kinds import OLLAMA, ServedModel
 from halo_forge.types import FinishReason, thinking
 
 _QUESTION = Message("user", "Reply with OK.")
-_QUESTION_TOKENS = 2048  # some models think for a page about anything
+_QUESTION_TOKENS = 16_384  # some models think for pages about anything, and a cut reply shows nothing
 
 Ask = Callable[[Prompt, int], Awaitable[Choice | None]]  # gets a prompt, and the most tokens that are of use
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import threading
 from collections.abc import Mapping
@@ -13,11 +14,13 @@ from halo_forge.errors import (
     Cancelled,
     EngineError,
     HaloForgeError,
+    ResultFileError,
     pluralise,
     stop_if_cancelled,
 )
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
+from halo_forge.results.find import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.costs import remaining_limit
 from halo_forge.runs.experiments.check import CheckedRuns
@@ -92,7 +95,8 @@ class Cells:
         if result.total_missing and not result.ended_at_time_limit:
             self._fail(cell, f"{pluralise(result.total_missing, 'sample is', 'samples are')} missing")
             return None
-        if result.total and not (result.total_missing or result.total_unscored):  # a shard may have no problem
+        is_whole = not (result.total_missing or result.total_unscored or result.ended_at_time_limit)
+        if result.total and is_whole:  # a shard may have no problem
             _record_as_complete(self._suite, spec, self._checked.digests[title_of(*cell)])
         if result.total_unscored and not result.total_missing:
             self._fail(cell, _not_judged(result))
@@ -102,10 +106,16 @@ class Cells:
         """Run a cell for one round; see `in_rounds`."""
         allowed = Deadline(seconds)
         result = self.run(cell, answers=answers, max_time=max(seconds, _INSTANT_S))
-        if result is None or not (result.total_missing if allowed.has_passed() else result.missing):
+        if result is None or not result.ended_at_time_limit or not (result.missing or allowed.has_passed()):
             return None
         reached = max(result.samples.total, 0 if allowed.has_passed() else answers)  # some may have no verdict
         return reached, max(self._generated, default=0) - min(self._generated, default=0)
+
+    def stored_answers(self, cell: Cell) -> int:
+        """How many answers a cell's earlier result counts."""
+        with contextlib.suppress(ResultFileError, IndexError):
+            return load_results([str(self._specs[cell].output)]).results[0].samples.total
+        return 0
 
     def outcome(self) -> tuple[dict[Cell, Result], dict[Cell, str]]:
         """The results and the failures, in the order of the cells."""

@@ -129,6 +129,8 @@ def decide(
             if not evidence:
                 raise TimeIsUp(f"no decision: --max-time is over before the first look; {HOW_TO_RESUME}")
             # The files get the results of the last whole look again, which takes no model.
+            for model in sampled:
+                model.listener = ignore
             results = _results_at(number - 1, design, settings, Deadline(None), ignore) or []
             is_out_of_time = True
             break

@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from halo_forge.runs.time_limit import Deadline
-from halo_forge.store.order import MIN_PROBLEMS
 
 Key = TypeVar("Key", bound=Hashable)
 
+_FIRST_STEP = 6  # answers, which give a score and allow a verdict
 _SHARE_OF_REST = 0.6  # of the remaining time, for one round
 _LAST_ROUND_SHARE = 0.15  # of the whole time. Less than that is not divided further
 _MAX_GROWTH = 8  # a pace that rests on few answers is uncertain
@@ -41,14 +41,16 @@ def in_rounds(
     keys: Iterable[Key],
     deadline: Deadline,
     advance: Callable[[Key, int, float], tuple[int, int] | None],
+    stored: int = 0,
     clock: Callable[[], float] = time.time,
 ) -> None:
     """Advance the runs until the `deadline`, or until all have ended.
 
     `advance` gets a run, the number of answers to reach, and the seconds that it may take. It returns how many of the
-    run's answers count and how many of them are new, or ``None`` if the run is complete or has failed.
+    run's answers count and how many of them are new, or ``None`` if the run is complete or has failed. Every run has
+    `stored` answers to start with.
     """
-    runners, whole_s, target = [_Runner(key) for key in keys], deadline.seconds_left or 0.0, MIN_PROBLEMS
+    runners, whole_s, target = [_Runner(key) for key in keys], deadline.seconds_left or 0.0, stored + _FIRST_STEP
     while runners:
         behind = sorted((one for one in runners if (one.answers or 0) < target), key=lambda one: one.pace)
         for waiting, runner in zip(range(len(behind), 0, -1), behind, strict=True):
@@ -68,8 +70,8 @@ def in_rounds(
 
 
 def _next_step(runners: list[_Runner[Key]], fewest: int, left_s: float, whole_s: float) -> int:
-    if not all(runner.gained for runner in runners if runner.answers == fewest):  # a resumed suite has no paces yet
-        return MIN_PROBLEMS
+    if not all(runner.gained for runner in runners if runner.answers == fewest):  # no pace is known yet
+        return _FIRST_STEP
     seconds = left_s if left_s < _LAST_ROUND_SHARE * whole_s else _SHARE_OF_REST * left_s
     paced = [runner for runner in runners if runner.gained]
     fitting = seconds / max(1e-3, sum(runner.pace for runner in paced))

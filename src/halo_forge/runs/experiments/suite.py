@@ -105,7 +105,8 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
             if not cells.keep(cell):
                 cells.run(cell)
     else:
-        in_rounds([cell for cell in specs if not cells.keep(cell)], deadline, cells.advance)
+        unfinished = [cell for cell in specs if not cells.keep(cell)]
+        in_rounds(unfinished, deadline, cells.advance, min(map(cells.stored_answers, unfinished), default=0))
     results, failures = cells.outcome()
 
     if not results:
