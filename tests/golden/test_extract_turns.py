@@ -191,7 +191,8 @@ READING = {
 def test_a_program_that_reads_its_input_is_not_replaced(language: str, other: str) -> None:
     problem = Problem("p", "", Language(language), cases=(Case("1 2\n", "1\n"),))
     assert program(problem, fenced(READING[language], language), other) == READING[language]
-    assert program(problem, other, fenced(READING[language], language)) == READING[language]
+    includes = "#if __has_include(<cstdio>)\n#include <cstdio>\n#endif\n\n" if language == "cpp" else ""
+    assert program(problem, other, fenced(READING[language], language)) == includes + READING[language]
 
 
 def test_a_program_need_not_read_if_there_is_no_input() -> None:

@@ -11,11 +11,10 @@ from typing import Any, cast
 
 import pytest
 
-from halo_forge.answers import extract
+from halo_forge.answers import extract, lexer
 from halo_forge.answers.extract import MAX_CHARACTERS, blocks, choice, code, extract_code, literals, turn
-from halo_forge.answers.extract.literals import LITERAL
 from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE
-from halo_forge.types import mentions, thinking
+from halo_forge.types import Language, mentions, thinking
 
 # One unit each; n of them in a row. Quadratic work shows as four times the cost for twice the text.
 PATHOLOGICAL = {
@@ -83,13 +82,14 @@ def cost(text: str, language: str, monkeypatch: pytest.MonkeyPatch) -> tuple[int
     """Calls made, and characters that searches went over."""
     travelled, calls = [0], [0]
     with monkeypatch.context() as patch:
-        for table in (CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE, LITERAL):
+        for table in (CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE):
             for key, pattern in table.items():
                 patch.setitem(table, key, cast("re.Pattern[str]", Counting(pattern, travelled)))
-        for module in (extract, blocks, choice, code, literals, turn, thinking, mentions):
-            for name, pattern in vars(module).copy().items():
+        lexers = {lexer.lexer_for(one) for one in Language}
+        for owner in (extract, blocks, choice, code, lexer, *lexers, literals, turn, thinking, mentions):
+            for name, pattern in vars(owner).copy().items():
                 if isinstance(pattern, re.Pattern):
-                    patch.setattr(module, name, Counting(pattern, travelled))
+                    patch.setattr(owner, name, Counting(pattern, travelled))
 
         def count(_frame: object, event: str, _argument: object) -> None:
             calls[0] += event in ("call", "c_call")

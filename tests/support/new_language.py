@@ -15,7 +15,7 @@ Language._member_map_["PERL"] = Language._value2member_map_["perl"] = PERL
 languages.NAMES["perl"] = languages.NAMES["pl"] = languages.LANGUAGE_BY_EXTENSION["pl"] = PERL
 sys.modules["halo_forge.verifiers.languages.perl"] = sys.modules[__name__]
 
-from halo_forge.answers.braces import LEXERS, Lexer  # noqa: E402
+from halo_forge.answers.lexer import LEXERS, Lexer  # noqa: E402
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames  # noqa: E402
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool  # noqa: E402
 from support.language_tasks import TASKS, Task  # noqa: E402

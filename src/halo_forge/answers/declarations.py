@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from halo_forge.answers.braces import Lexer
+from halo_forge.answers.lexer import Lexer
 
 INCLUDE = "#include"  # the name given to directives and `using namespace`, which define no name themselves
 _MAX_HEAD_CHARS = 1000  # anything longer is data, not the head of a declaration

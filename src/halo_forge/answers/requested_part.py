@@ -9,13 +9,13 @@ from __future__ import annotations
 import re
 from enum import Enum, auto
 
-from halo_forge.answers.braces import LEXERS, Lexer
 from halo_forge.answers.declarations import declarations
+from halo_forge.answers.lexer import LEXERS, Lexer
 from halo_forge.types import Language, Problem, TestStyle
 
-_PART = "function|method|class|struct|template|type|trait|interface|enum|routine|procedure|header|library|structure"
+_PART = "function|method|class|struct|template|type|trait|interface|enum|routine|procedure|header|structure"
 _WHOLE = "program|application|app|tool|utility|executable|script|game|server"
-_NOUN = re.compile(rf"\b(?:(?P<part>{_PART})|{_WHOLE})(?:e?s)?\b", re.IGNORECASE)
+_NOUN = re.compile(rf"\b(?:(?P<part>{_PART})|(?P<whole>{_WHOLE})|library)(?:e?s)?\b", re.IGNORECASE)
 # A verb with its object. What follows is only a means: "Write a game, using a class."
 _REQUEST = re.compile(
     r"\b(?:write|implement|create|define|design|complete|build|make|provide|give|need|fix|add|develop|generate)\b"
@@ -69,8 +69,10 @@ def request_of(problem: Problem) -> Request | None:
     requested = [nouns for request in _REQUEST.finditer(prompt) if (nouns := list(_NOUN.finditer(request["object"])))]
     if any(noun[0].lower() == "program" for nouns in requested for noun in nouns[:1]):
         return Request.PROGRAM
-    if requested:
-        return Request.PART if any(noun["part"] for noun in requested[0]) else Request.PROGRAM
+    if requested and any(noun["part"] for noun in requested[0]):
+        return Request.PART
+    if requested:  # a library needs no main, but only its main instantiates its templates
+        return Request.PROGRAM if any(noun["whole"] for noun in requested[0]) else Request.UNCLEAR
     return Request.PROGRAM if mentions_program(prompt) else Request.UNCLEAR
 
 

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from halo_forge._util import python_syntax
 from halo_forge.answers.extract import extract_program, with_answer_language
 from halo_forge.answers.extract.completions import reclassify_completion
-from halo_forge.answers.extract.literals import LITERAL, end_of_literal
+from halo_forge.answers.lexer import lexer_for
 from halo_forge.errors import JudgeError
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep, References
@@ -98,13 +98,13 @@ def _syntax_tree(code: str) -> str:
 
 
 def _without_comments(code: str, language: Language) -> str:
-    pattern = LITERAL.get(language, LITERAL[language.info.syntax])
+    lexer = lexer_for(language)
     if language in (Language.C, Language.CPP):
         code = _SEPARATED_DIGITS.sub(lambda number: number[0].replace("'", ""), code)
     parts, end = [], 0
-    while opening := pattern.search(code, end):
+    while opening := lexer.opening.search(code, end):
         parts.append(code[end : opening.start()])
-        literal_end = end_of_literal(opening, language, opening.end(), len(code))
+        literal_end = lexer.end_of(opening, opening.end(), len(code))
         end = literal_end or len(code)
         is_code = literal_end is None or _NO_COMMENT.match(code, opening.start())
         is_comment = opening[0].startswith((language.info.comment, "/*")) and not is_code

@@ -56,6 +56,7 @@ from halo_forge.verifiers.health import ToolchainHealth
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.libraries import check_javatuples
 from halo_forge.verifiers.output_comparison import run_cases
+from halo_forge.verifiers.shortcuts import repeated_errors
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 from halo_forge.verifiers.static_memory import with_room_for_globals
 from halo_forge.verifiers.toolchain import (
@@ -118,6 +119,7 @@ class CompiledVerifier:
     _frameworks: dict[tuple[Language, str], Toolchain | str] = field(default_factory=dict)  # or why it does not work
     _second_tries: dict[tuple[Language, tuple[str, ...]], CompiledVerifier | None] = field(default_factory=dict)
     _set_up_lock: threading.Lock = field(default_factory=threading.Lock)
+    _first_errors: str = ""  # in a second try, those of the first
 
     @property
     def languages(self) -> frozenset[Language]:
@@ -206,8 +208,9 @@ class CompiledVerifier:
         spec = self.specs[problem.language]
         flags = spec.flags if spec.second_try is None else spec.second_try(spec.flags, problem, verdict.detail)
         other = None if flags == spec.flags else self._with_flags(spec, flags)
-        second = verdict if other is None else other.verify(problem, sample)
-        return second if second.compiled or not spec.keeps_first_errors else verdict
+        second = verdict if other is None else replace(other, _first_errors=verdict.detail).verify(problem, sample)
+        keeps_errors = spec.keeps_first_errors or repeated_errors.start_alike(verdict.detail, second.detail)
+        return second if second.compiled or not keeps_errors else verdict
 
     def check_compiler(self, language: Language, errors: str) -> None:
         """After a compile that gave `errors`, raise `JudgeError` if the toolchain has stopped working."""
@@ -218,7 +221,8 @@ class CompiledVerifier:
         key = (spec.language, flags)
         with self._set_up_lock:
             if key not in self._second_tries:
-                verifier = CompiledVerifier(self.name, {spec.language: replace(spec, flags=flags)}, self.context)
+                specs = {spec.language: repeated_errors.for_second_try(spec, flags)}
+                verifier = CompiledVerifier(self.name, specs, self.context)
                 self._second_tries[key] = None
                 with suppress(ToolchainError):
                     verifier.prepare(verifier.languages)
@@ -454,6 +458,9 @@ class CompiledVerifier:
             return None
         compiler, *arguments = toolchain.argv(toolchain.spec.compile, names, command.limits)
         command = replace(command, argv=(compiler, *cache.fast_args, *arguments, *TO_RESULT))
+        if self._repeats_first_error(cache, toolchain, command):
+            raise CompileError(self._first_errors)
+
         guarded = framework_includes(toolchain.spec)
         answer = AnswerBeforeFramework.of(source, guarded) if guarded else None
         if answer is not None and (execution := self._compile_framework_first(cache, answer, names, command)):
@@ -469,6 +476,16 @@ class CompiledVerifier:
             return execution if execution.result else None
         is_error_in_source = execution.exit_code == 1 and mentions_only(names.source, execution.stderr)
         return execution if is_error_in_source else None
+
+    def _repeats_first_error(self, cache: HeaderCache, toolchain: Toolchain, command: Command) -> bool:
+        if toolchain.spec.language is not Language.CPP or not repeated_errors.is_worth_checking(self._first_errors):
+            return False
+        with cache.lease(repeated_errors.WHOLE_LIBRARY) as directory:
+            if directory is None:
+                return False
+            check = replace(command, argv=(*command.argv, *repeated_errors.CHECK_ARGS))
+            errors = self.context.run(_with_header(check, directory)).stderr.decode(errors="replace")
+        return repeated_errors.start_alike(self._first_errors, errors)
 
     def _compile_framework_first(
         self, cache: HeaderCache, answer: AnswerBeforeFramework, names: SourceNames, command: Command

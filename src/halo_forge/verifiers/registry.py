@@ -16,9 +16,9 @@ from importlib import import_module
 from importlib.metadata import EntryPoint
 
 from halo_forge import _compat
-from halo_forge.answers.braces import Lexer
 from halo_forge.answers.extract import with_answer_language
 from halo_forge.answers.extract.completions import reclassify_completion
+from halo_forge.answers.lexer import Lexer
 from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError, convert_errors
 from halo_forge.store.lines import JudgedSample, Times, decode_judged, encode_judged
 from halo_forge.types import Language, Outcome, Problem, Sample, TestStyle, Verdict

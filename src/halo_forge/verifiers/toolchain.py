@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from halo_forge._util.image_parts import parts_with
-from halo_forge.answers.braces import Lexer
+from halo_forge.answers.lexer import Lexer
 from halo_forge.errors import ToolchainError
 from halo_forge.host import container_host
 from halo_forge.sandbox.base import Command, ResourceLimits

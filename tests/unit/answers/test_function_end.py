@@ -52,7 +52,7 @@ def test_the_end_is_the_same_for_a_stream_and_for_a_whole_text(language: str) ->
         ("javascript", "const all = [n].map((a, b) => a + b); return all;", True),
         ("javascript", "return [n].map(helper);", False),
         ("javascript", "return `${helper(n)}`;", False),
-        ("javascript", "return /}/.test(n);", False),
+        ("javascript", "if (n) /}/.test(n);", False),
         ("go", "total := 0; return total", True),
         ("go", "return max(n, 1)", False),
         ("rust", "for i in 0..LIMIT {} n", False),
@@ -73,9 +73,16 @@ def test_a_function_that_may_need_later_code_goes_on(language: str, body: str, e
         ("php", "if ($n) { # }"),
     ],
 )
-def test_a_miscounted_inner_block_is_not_the_end(language: str, opening: str, indent: str) -> None:
+def test_a_brace_in_a_literal_does_not_hide_the_end(language: str, opening: str, indent: str) -> None:
     body = "".join(f"{indent}{line}\n" for line in (opening, f"{indent}return 0;", "}", "return 1;"))
-    assert FunctionEnd.of(problem(language)).cut(f"{body}}}\n") is None
+    # Without indentation, the layout can't confirm the count.
+    assert FunctionEnd.of(problem(language)).cut(f"{body}}}\n") == (f"{body}}}" if indent else None)
+
+
+@pytest.mark.parametrize("indent", ["", "  ", "\t"])
+def test_a_miscounted_inner_block_is_not_the_end(indent: str) -> None:
+    body = "".join(f"{indent}{line}\n" for line in ("if (n) /'/.test(n); if (n) {", "return 0;", "}", "return 1;"))
+    assert FunctionEnd.of(problem("javascript")).cut(f"{body}}}\n") is None
 
 
 def test_a_problem_that_needs_more_is_not_cut(monkeypatch: pytest.MonkeyPatch) -> None:

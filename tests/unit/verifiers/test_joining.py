@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.answers.braces import C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST, Lexer
 from halo_forge.answers.declarations import declarations
+from halo_forge.answers.lexer import C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST, Lexer
 from halo_forge.errors import JudgeError
 from halo_forge.verifiers.joining import ProgramParts, includes, rename_duplicates
 from halo_forge.verifiers.languages import go, java, rust

@@ -29,7 +29,15 @@ import threading
 from dataclasses import dataclass, replace
 
 from halo_forge._util.text import indent_of
-from halo_forge.answers.extract.blocks import dedent, labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
+from halo_forge.answers.extract.blocks import (
+    dedent,
+    labels,
+    parse_blocks,
+    rejoined,
+    strip_blank_lines,
+    unfenced_blocks,
+    unwrap,
+)
 from halo_forge.answers.extract.choice import ExpectedProgram, Fit, choose, gives_input
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion, without_broken_rest
 from halo_forge.answers.extract.infilling import with_gap_filled
@@ -85,6 +93,7 @@ def _extract(text: str, expected: ExpectedProgram) -> str | None:
     if answer is None:
         return None
     blocks, outside = parse_blocks(strip_blank_lines(unwrap(without_special_tokens(answer, language))), language)
+    blocks = rejoined(blocks, language)
     code = (
         choose(blocks, expected, worst=Fit.OTHER_TAG, own_files=set(_NAMED_FILE.findall(answer)))
         # No fence contains a program in this language, so search the text between them.

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 
 from halo_forge.answers.extract.code import INCLUDE, Code
 from halo_forge.answers.extract.completeness import is_auxiliary, is_finished_code
+from halo_forge.answers.extract.linking import with_includes
 from halo_forge.answers.extract.syntax import PSEUDO_CODE
 from halo_forge.answers.extract.top_level import Kind, Part, TopLevel
 
@@ -56,7 +57,7 @@ def assemble(
                 program.add(index, _corrected(piece, later, tested_names))
                 unused.remove(index)
                 has_grown = True
-    return [program.pieces[index] for index in sorted(program.pieces)]
+    return with_includes([program.pieces[index] for index in sorted(program.pieces)], blocks[:position])
 
 
 @dataclass

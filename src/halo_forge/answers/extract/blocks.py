@@ -10,8 +10,9 @@ from collections.abc import Iterator
 from itertools import islice, takewhile
 from typing import NamedTuple
 
-from halo_forge.answers.extract.literals import end_of_literal, literal_at, open_literal
+from halo_forge.answers.extract.literals import literal_at, open_literal
 from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE, PROSE, TEXT_TAGS
+from halo_forge.answers.lexer import LEXERS, lexer_for
 from halo_forge.types.languages import NAMES, Language
 
 _MAX_FENCES = 20_000  # limits memory use on absurd input
@@ -312,7 +313,7 @@ def _skip_literal(text: str, fences: list[Fence], i: int, start: int, language: 
             if are_paired and fences[k]["info"].strip() and not are_all_text:
                 return None
         stop = fences[k + 1].start() if k + 1 < len(fences) else len(text)
-        if end := end_of_literal(opening, language, fences[k].end(), stop):
+        if end := lexer_for(language).end_of(opening, fences[k].end(), stop):
             # Python's strings are scanned exactly, so a block that ended at its one fence could not be valid.
             is_last_lone_fence = language is Language.PYTHON and k == i and k + 2 >= len(fences)
             return end if are_paired or are_all_text or is_last_lone_fence else None
@@ -351,6 +352,23 @@ def _code_start(text: str, language: Language) -> int | None:
     return block_start
 
 
+def rejoined(blocks: list[Block], language: Language) -> list[Block]:
+    """The blocks, with a source in one piece again if a fence interrupts it, as when a model continues a cut answer."""
+    if len(blocks) < 2 or (lexer := LEXERS.get(language)) is None:
+        return blocks
+
+    joined: list[Block] = []
+    open_braces = 0
+    for block in blocks:
+        depth = lexer.depth(block.code)
+        if open_braces > 0 and depth == -open_braces and block.tag == joined[-1].tag:
+            joined[-1] = block._replace(code=joined[-1].code + block.code)
+        else:
+            joined.append(block)
+        open_braces = depth
+    return joined
+
+
 def unfenced_blocks(text: str, language: Language) -> list[Block]:
     """The blocks of unfenced code between paragraphs of prose."""
     block_start = _code_start(text, language)
@@ -362,7 +380,7 @@ def unfenced_blocks(text: str, language: Language) -> list[Block]:
         if prose.start() < scanned_to or text.startswith("\\\n", max(0, prose.start() - 2)):
             continue  # it is inside a literal, or continues a line that ends with a backslash
         if opening := open_literal(text, scanned_to, prose.start(), language):
-            scanned_to = end_of_literal(opening, language, prose.start(), len(text)) or len(text)
+            scanned_to = lexer_for(language).end_of(opening, opening.end(), len(text)) or len(text)
         else:
             blocks.append(text[block_start : prose.start()])
             block_start = scanned_to = prose.end()

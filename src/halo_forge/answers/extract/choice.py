@@ -97,14 +97,16 @@ def choose(blocks: list[Block], expected: ExpectedProgram, worst: Fit, own_files
 
 
 def _tested_program(codes: list[Code], expected: ExpectedProgram) -> list[TopLevel]:
-    entry_point = expected.entry_point and expected.entry_point.replace("()", "")
-    tested_names = frozenset[str]()
-    if expected.tests and not entry_point:
-        tested_names = called_by(expected.tests[:MAX_TEST_CHARS], expected.language)
+    all_blocks = [TopLevel(code) for code in codes]
+    called = called_by((expected.tests or "")[:MAX_TEST_CHARS], expected.language)
+    # A class counts by its tested methods, so that another class of its name is no version of it.
+    classes = {name for block in all_blocks for name in block.types_with(called)}
+    entry_point = (expected.entry_point or "").replace("()", "") if expected.entry_point not in classes else ""
+    tested_names = frozenset(entry_point.split(".")) if entry_point else called
     if entry_point:
         conditions = _conditions_for_function(entry_point)
-    elif any(code.defined & tested_names for code in codes):
-        conditions = _conditions_for_names(tested_names)
+    elif any(code.defined & called for code in codes):
+        conditions = _conditions_for_names(called - classes)
     else:
         conditions = _conditions_for_program(codes, expected.has_input)
     candidate_indices = _best_candidates(codes, conditions)
@@ -118,12 +120,9 @@ def _tested_program(codes: list[Code], expected: ExpectedProgram) -> list[TopLev
     else:
         chosen = last_first[0]
 
-    start = max(0, chosen - _MAX_BLOCKS)
-    blocks = [TopLevel(code) for code in codes[start : chosen + _MAX_BLOCKS]]
+    blocks = all_blocks[max(0, chosen - _MAX_BLOCKS) : chosen + _MAX_BLOCKS]
     given_names = Code((expected.preamble or "")[:MAX_TEST_CHARS], expected.language).provided
-    return assemble(
-        blocks, blocks[chosen - start], tested_names, (), given_names, trusts_library=expected.trusts_library
-    )
+    return assemble(blocks, all_blocks[chosen], tested_names, (), given_names, trusts_library=expected.trusts_library)
 
 
 def _untested_program(codes: list[Code], request: Request, *, trusts_library: bool) -> list[TopLevel]:
@@ -160,8 +159,7 @@ def _is_example(block: TopLevel, blocks: list[TopLevel], request: Request) -> bo
     if not block.size or not any(block.needs & (other.definitions | other.code.defined) for other in others):
         return False
     if block.has_only_main:
-        is_loose_method = block.code.language.info.needs_class and not any(part.is_type for part in block.parts)
-        return request is Request.PART or (is_loose_method and request is Request.UNCLEAR)
+        return request is Request.PART
 
     declared = block.names(Kind.DECLARATION)
     is_header = not block.has(Kind.STATEMENT) and any(other.needs & declared for other in others)
@@ -170,7 +168,7 @@ def _is_example(block: TopLevel, blocks: list[TopLevel], request: Request) -> bo
 
 def _may_extend(block: TopLevel, request: Request) -> bool:
     if block.has_only_main:
-        return request is Request.PROGRAM
+        return request is not Request.PART
     # If the token limit has cut a part, the program fails. An outline with omissions is no part of it.
     return bool(block.definitions) and not (block.code.closed and is_incomplete(block.code, None, ()))
 

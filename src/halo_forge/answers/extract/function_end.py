@@ -58,7 +58,7 @@ class FunctionEnd:
         if end is None or "```" in text[:end]:
             return None
 
-        # Regular expressions, here-documents and 1'000 mislead the count, so the layout has to confirm it.
+        # The lexer can take a regular expression for a division, so the layout has to confirm the count.
         line, line_break, _ = text[text.rfind("\n", 0, end) + 1 :].partition("\n")
         if not line_break or line.strip() not in ("}", "};"):
             return None

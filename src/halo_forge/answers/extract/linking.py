@@ -17,6 +17,7 @@ from halo_forge.answers.extract.top_level import Kind, Part, TopLevel
 from halo_forge.types.languages import Language
 
 _LOCAL_INCLUDE = re.compile(r'^[ \t]*+#[ \t]*+include[ \t]*+"(?:[^"\n]*/)?([^"/\n]+)".*\n?', re.M)
+_LIBRARY_HEADER = re.compile(r"^[ \t]*+#[ \t]*+include[ \t]*+(<[\w./+-]++>)", re.M)
 _HEADER_TITLE = re.compile(r"^/[/*][^\w\n]*+(?i:file: *+)?([\w-]++\.h(?:pp)?)[^\w\n]*+$", re.M)  # "// stack.h"
 _PACKAGE = re.compile(r"^[ \t]*+package[ \t]++([\w.]++)[ \t;]*+", re.M)
 _PUBLIC = re.compile(r"^public\s+(?=(?:(?:final|abstract|sealed)\s+)*(?:class|interface|enum|record)\b)", re.M)
@@ -31,6 +32,16 @@ def link(pieces: Sequence[TopLevel], own_files: Collection[str]) -> str:
     language = pieces[0].code.language
     parts = list(_in_order_of_use(pieces))
     return _LINKERS.get(language, _link_plainly)(parts, own_files).strip("\n") + "\n"
+
+
+def with_includes(pieces: list[TopLevel], earlier: Sequence[TopLevel]) -> list[TopLevel]:
+    """The pieces after the includes of earlier blocks. One of those may be for a library that the program avoids."""
+    own = {name for piece in pieces for name in _LIBRARY_HEADER.findall(piece.code.masked)}
+    names = dict.fromkeys(name for block in earlier for name in _LIBRARY_HEADER.findall(block.code.masked))
+    text = "".join(f"#if __has_include({name})\n#include {name}\n#endif\n" for name in names if name not in own)
+    code = pieces[0].code
+    is_wanted = text and _LINKERS.get(code.language) is _link_c and not code.leaves_function
+    return [TopLevel(Code(text, code.language)), *pieces] if is_wanted else pieces
 
 
 def has_several_files(code: Code) -> bool:

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from functools import cached_property
 
-from halo_forge.answers.braces import LEXERS, Lexer
 from halo_forge.answers.declarations import Declaration, declarations
 from halo_forge.answers.extract.code import Code
+from halo_forge.answers.lexer import LEXERS, Lexer
 
 _MAX_HEAD_CHARS = 1000
 _IMPORT = re.compile(
@@ -91,6 +91,11 @@ class TopLevel:
     def has(self, *kinds: Kind) -> bool:
         """Whether the block has a part of one of these kinds."""
         return any(part.kind in kinds for part in self.parts)
+
+    def types_with(self, methods: frozenset[str]) -> set[str]:
+        """The names of the types for which the block defines one of these methods."""
+        owners = (part for part in self.parts if part.is_type or part.kind is Kind.MEMBER)
+        return {name for part in owners if (part.code.defined - part.names) & methods for name in part.names}
 
     @cached_property
     def provided(self) -> set[str]:

@@ -11,8 +11,8 @@ from typing import Any
 
 from halo_forge._util import python_syntax
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import C_FAMILY
 from halo_forge.answers.extract.code import Code
+from halo_forge.answers.lexer import C_FAMILY
 from halo_forge.data.strengthen.calls import NO_CALLS, Unsuitable, allowed_error
 from halo_forge.data.strengthen.inputs import MAX_LITERAL_CHARS
 from halo_forge.data.strengthen.shapes import Arguments, items_of

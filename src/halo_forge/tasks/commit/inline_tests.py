@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-from halo_forge.answers.braces import VALID_RUST
+from halo_forge.answers.lexer import RUST
 from halo_forge.types.project import Project
 
 # #[test], #[tokio::test], #[cfg(test)], #[cfg(all(unix, test))]
@@ -25,7 +25,7 @@ def split(path: str, text: str) -> tuple[str, str]:
         return text, ""
     source, tests = [], []
     position = 0
-    for start, end in _test_items(VALID_RUST.mask_literals(text)):
+    for start, end in _test_items(RUST.mask_literals(text)):
         source.append(text[position:start])
         tests.append(text[start:end])
         position = end

@@ -14,11 +14,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from halo_forge.answers import braces
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract import extract_code
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.answers.extract.turn import without_special_tokens
+from halo_forge.answers.lexer import JAVASCRIPT
 from halo_forge.models.base import SamplingSettings
 from halo_forge.runs.planning import estimated_tokens
 from halo_forge.solvers.prompts import chat_messages
@@ -162,7 +162,7 @@ def _completed_program(problem: Problem, completion: str) -> str:
         return problem.program_of(code)
     if (opened_by_prompt := lexer.depth(problem.prompt)) <= 0:
         # The judge drops the examples in JavaScript, unless the tests import the answer.
-        if lexer is braces.JAVASCRIPT and link_modules(parts.prompt_and_answer, parts.tests, parts) is None:
+        if lexer is JAVASCRIPT and link_modules(parts.prompt_and_answer, parts.tests, parts) is None:
             return javascript.answer_and_tests(parts)[0].rstrip()
         return problem.program_of(code)
     function, class_ends = parts.complete_function(lexer)

@@ -11,8 +11,8 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import C_FAMILY
 from halo_forge.answers.declarations import is_main, remove_declarations
+from halo_forge.answers.lexer import C_FAMILY
 from halo_forge.verifiers.frameworks.base import Prebuild, TestFramework
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts
 from halo_forge.verifiers.languages import c, cpp

@@ -14,7 +14,7 @@ import secrets
 from dataclasses import dataclass, field
 
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import C_FAMILY
+from halo_forge.answers.lexer import C_FAMILY
 from halo_forge.verifiers.header_names import FRAMEWORK_NAMESPACES, called_names, declaration_heads, declared_names
 from halo_forge.verifiers.headers import FRAMEWORK_GUARD, TESTS_MARK, USING_STD, AddedNames, split_includes
 from halo_forge.verifiers.toolchain import CompiledLanguage

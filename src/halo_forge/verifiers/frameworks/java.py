@@ -9,8 +9,8 @@ from itertools import pairwise
 from pathlib import Path
 
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import JAVA as LEXER
 from halo_forge.answers.declarations import declarations
+from halo_forge.answers.lexer import JAVA as LEXER
 from halo_forge.verifiers.frameworks.base import Prebuild, TestFramework
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.classes import answer_alone

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge._util.lru import LruCache
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import JAVASCRIPT as LEXER
+from halo_forge.answers.lexer import JAVASCRIPT as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.frameworks.base import Prebuild, TestFramework
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames

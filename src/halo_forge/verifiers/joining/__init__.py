@@ -25,10 +25,10 @@ from itertools import chain, filterfalse, pairwise
 from pathlib import PurePosixPath
 
 from halo_forge._util.text import end_of_brackets
-from halo_forge.answers.braces import C_FAMILY, Lexer
 from halo_forge.answers.declarations import declarations, dependencies, identifiers, is_main
 from halo_forge.answers.extract.completions import as_function_body
 from halo_forge.answers.extract.literals import without_literals
+from halo_forge.answers.lexer import C_FAMILY, Lexer
 from halo_forge.types import Problem, Sample, SampleForm
 
 REPORT = "report.xml"  # also for other formats, because GoogleTest insists on the extension

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
-from halo_forge.answers.braces import Brace, Lexer
 from halo_forge.answers.declarations import Declaration, remove_declarations
+from halo_forge.answers.lexer import Brace, Lexer
 from halo_forge.errors import JudgeError
 from halo_forge.verifiers.joining import ProgramParts, prompt_imports, rename_duplicates, split_tests
 from halo_forge.verifiers.joining.shared_types import without_shared_types

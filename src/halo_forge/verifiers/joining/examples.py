@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from halo_forge.answers.braces import Lexer
 from halo_forge.answers.declarations import Declaration, declarations, identifiers, remove_declarations
+from halo_forge.answers.lexer import Lexer
 from halo_forge.verifiers.joining import ProgramParts
 
 _CALL = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")  # "f(", but not "a.f("

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from halo_forge.answers.braces import C_FAMILY
 from halo_forge.answers.declarations import identifiers
+from halo_forge.answers.lexer import C_FAMILY
 
 _INCLUDE_LINE = re.compile(r"^[ \t]*#[ \t]*include[ \t]*<([^>\n]+)>", re.M)
 C_HEADERS = {  # header -> the common names that it declares, for answers that forget an include

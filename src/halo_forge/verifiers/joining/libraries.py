@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import GO
+from halo_forge.answers.lexer import GO
 from halo_forge.errors import JudgeError
 
 _TUPLE_NAMES = ("Unit", "Pair", "Triplet", "Quartet", "Quintet")

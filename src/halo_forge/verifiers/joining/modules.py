@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import re
 
-from halo_forge.answers.braces import JAVASCRIPT as LEXER
 from halo_forge.answers.declarations import declarations
+from halo_forge.answers.lexer import JAVASCRIPT as LEXER
 from halo_forge.verifiers.joining import ProgramParts
 
 _PATH = r"""['"](?P<path>\.\.?(?:/[^'"\n]*)?(?<!\.json))['"]"""  # './stack'

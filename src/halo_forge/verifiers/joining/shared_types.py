@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from itertools import filterfalse
 
-from halo_forge.answers.braces import Lexer
 from halo_forge.answers.declarations import (
     Declaration,
     declarations,
@@ -17,6 +16,7 @@ from halo_forge.answers.declarations import (
     identifiers,
     remove_declarations,
 )
+from halo_forge.answers.lexer import Lexer
 
 _TYPE = re.compile(r"\b(?:struct|class|enum|union|record|interface|typedef)\b")
 _CALLED = re.compile(r"\b(?!func\b)(\w++)\s*+\(")

@@ -17,8 +17,8 @@ from functools import partial
 from pathlib import PurePosixPath
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.answers.braces import C_FAMILY
 from halo_forge.answers.declarations import Declaration, is_main, remove_declarations
+from halo_forge.answers.lexer import C_FAMILY
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.headers import PREFIX_HEADER, RENAME_MAIN, TWICE, Headers

@@ -4,7 +4,7 @@ import re
 from dataclasses import replace
 from functools import partial
 
-from halo_forge.answers.braces import C_FAMILY
+from halo_forge.answers.lexer import C_FAMILY
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
 from halo_forge.verifiers.joining import JoinedTests

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import CSHARP
+from halo_forge.answers.lexer import CSHARP
 from halo_forge.errors import ToolchainError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames

@@ -10,8 +10,8 @@ import re
 from collections.abc import Iterable
 
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import GO as LEXER
 from halo_forge.answers.declarations import is_main, remove_declarations
+from halo_forge.answers.lexer import GO as LEXER
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, rename_duplicates, split_tests

@@ -8,7 +8,7 @@ import re
 from dataclasses import replace
 
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import JAVA as LEXER
+from halo_forge.answers.lexer import JAVA as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes

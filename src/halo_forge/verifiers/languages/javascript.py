@@ -9,8 +9,8 @@ import re
 from dataclasses import replace
 
 from halo_forge._util.scripts import source_file
-from halo_forge.answers.braces import JAVASCRIPT as LEXER
 from halo_forge.answers.declarations import declarations, remove_declarations
+from halo_forge.answers.lexer import JAVASCRIPT as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.examples import without_examples

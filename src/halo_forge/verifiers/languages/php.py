@@ -3,7 +3,7 @@
 import re
 from dataclasses import replace
 
-from halo_forge.answers.braces import PHP as LEXER
+from halo_forge.answers.lexer import PHP as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.examples import without_examples

@@ -13,8 +13,8 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.answers.braces import RUST
 from halo_forge.answers.declarations import declarations, identifiers
+from halo_forge.answers.lexer import RUST
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports

@@ -4,7 +4,7 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.answers.braces import JAVASCRIPT
+from halo_forge.answers.lexer import JAVASCRIPT
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts
 from halo_forge.verifiers.languages.javascript import FAILED_ASSERTION, NODE, NODE_RUN, join_script, run_tests

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.speedups import speedups_enabled
-from halo_forge.answers.braces import GO as LEXER
+from halo_forge.answers.lexer import GO as LEXER
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, Command
 from halo_forge.types import Execution

@@ -8,14 +8,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
-from halo_forge.answers import braces
+from halo_forge.answers.lexer import Lexer, lexer_for
 from halo_forge.problems.projects.commits import differing_paths
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.project import own_tests
 from halo_forge.tasks.project.command import encode_text
 from halo_forge.types.languages import NAMES, Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_test_file
-from halo_forge.verifiers.registry import lexer_of
 
 _DOCUMENTATION = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")  # .github/, LICENSE
 _LANGUAGE_BY_EXTENSION = NAMES | {
@@ -27,11 +26,8 @@ _BUILD_SETTINGS = re.compile(
     r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.(?:cmake|gradle|gradle\.kts)$"
     r"|(?:requirements|constraints)[\w./-]*\.txt$|compose[\w.-]*\.ya?ml$"
 )
-_PYTHON_LITERALS = (r"#[^\n]*", r'"""(?:[^\\]|\\.)*?"""', r"'''(?:[^\\]|\\.)*?'''", r'"(?:[^"\\\n]|\\.)*"')
-LEXERS: Mapping[Language | None, braces.Lexer] = {
-    **{language: lexer for language in Language if (lexer := lexer_of(language)) is not None},
-    Language.PYTHON: braces.Lexer(*_PYTHON_LITERALS, r"'(?:[^'\\\n]|\\.)*'"),
-    Language.RUST: braces.VALID_RUST,  # committed code compiles, so its strings may span lines
+LEXERS: Mapping[Language | None, Lexer] = {
+    language: lexer_for(language) for language in Language if language is not Language.BASH
 }
 _COMMENT = re.compile(r"/\*|//(?!go:)")  # go:embed and go:build are code
 _COPYRIGHT = re.compile(r"copyright|©", re.IGNORECASE)
@@ -180,13 +176,12 @@ def with_texts(tree: Tree, texts: Mapping[str, str], deleted: Collection[str]) -
 def significant_lines(path: str, text: str) -> list[str]:
     """The lines of a file that can change what it does."""
     language = language_of(path)
-    if (lexer := LEXERS.get(language)) is not None:  # remove the comments, which the lexer lists among the literals
-        code, position = [], 0
-        for literal in lexer.literals(text):
-            if _COMMENT.match(literal[0]) or (language is Language.PYTHON and literal[0].startswith("#")):
-                code.append(text[position : literal.start()])
-                position = literal.end()
-        text = "".join([*code, text[position:]])
+
+    def unless_comment(literal: str) -> str:
+        return "" if _COMMENT.match(literal) or (language is Language.PYTHON and literal.startswith("#")) else literal
+
+    if (lexer := LEXERS.get(language)) is not None:
+        text = lexer.with_literals(text, unless_comment)
     lines = [_DOCKER_TAG.sub(r"\1", line.rstrip()) for line in text.split("\n") if line.strip()]
     return [_NUMBERS.sub("", line) if _is_copyright_or_version(line) else line for line in lines]
 

@@ -262,11 +262,11 @@ def _message_words(string: str) -> tuple[str, ...]:
 def _new_strings(edit: Edit) -> Iterator[Span]:
     """Yield the spans of a file's new string literals. If its language has no lexer, each new line counts as one."""
     lexer = LEXERS.get(language_of(edit.path))
-    strings = re.finditer(r".+", edit.after) if lexer is None else lexer.literals(edit.after)
-    for string in strings:
-        line = edit.after[edit.after.rfind("\n", 0, string.start()) + 1 : string.end()]
-        if not (_COMMENT.match(string[0]) or _IMPORT.match(line) or string[0] in edit.before):
-            yield string.span()
+    lines = (line.span() for line in re.finditer(r".+", edit.after))
+    for start, end in lines if lexer is None else lexer.literals(edit.after):
+        string, line = edit.after[start:end], edit.after[edit.after.rfind("\n", 0, start) + 1 : end]
+        if not (_COMMENT.match(string) or _IMPORT.match(line) or string in edit.before):
+            yield start, end
 
 
 def _bystanders(change: Change, names: Set[str], texts: Set[str]) -> frozenset[str]:
