@@ -107,3 +107,25 @@ def test_a_loose_java_method_shows_its_own_error(judges: Judges) -> None:
 )
 def test_a_missing_library_is_recognised(judges: Judges, language: Language, code: str, library: str | None) -> None:
     assert missing_library(verdict_of(judges, silent_program(language), code).detail, code) == library
+
+
+@pytest.mark.parametrize(("solution", "outcome"), [(None, Outcome.JUDGE_ERROR), ("mod one {}", Outcome.COMPILE_ERROR)])
+@pytest.mark.parametrize("line", ["use one::one;", "use one::inner::*;"])
+def test_a_crate_that_the_tests_lack_is_not_the_answers_fault(
+    judges: Judges, line: str, solution: str | None, outcome: Outcome
+) -> None:
+    tests = f"{line}\n#[test]\nfn works() {{ assert_eq!(one(), 1); }}\n"
+    problem = Problem("p", "Write `fn one() -> u8`.", Language.RUST, tests=tests, solution=solution)
+    assert verdict_of(judges, problem, "pub fn one() -> u8 { 1 }").outcome is outcome
+
+
+@pytest.mark.nightly
+def test_the_quick_check_before_a_second_try_changes_no_verdict(judges: Judges) -> None:
+    problem = silent_program(Language.CPP)
+    # The header of the whole library is built after a dozen of these.
+    failures = [verdict_of(judges, problem, "int main() { return absent; }") for _ in range(14)]
+    assert {(verdict.outcome, verdict.detail) for verdict in failures} == {(Outcome.COMPILE_ERROR, failures[0].detail)}
+
+    # This needs C++20, and its own `count` would be ambiguous beside the whole library.
+    code = "namespace std {}\nusing namespace std;\nint count;\nstruct P { int a; };\nint main() { P p(count); }"
+    assert verdict_of(judges, problem, code).passed

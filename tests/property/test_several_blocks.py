@@ -383,3 +383,42 @@ def test_prose_beside_unfenced_code_is_left_out(language: Language, line: str) -
 def test_unfenced_code_that_resembles_prose_is_kept(line: str) -> None:
     code = f"def twice(n):\n    return 2 * n\n{line}\n"
     assert extract_program(request(Language.PYTHON), Sample("p", 0, code)) == code
+
+
+SHELF = "#include <cstdio>\nstruct Shelf {\n    int put(int n) { return n > 9 ? 9 : n < 0 ? 0 : n + n + n; }\n};\n"
+BELL = "struct Bell {\n    int ring(int n) { return SUM; }\n};\n"
+DEPOT = 'int main() {\n    std::printf("%d", Shelf().put(Bell().ring(1)));\n}\n'
+
+
+@pytest.mark.parametrize(("what", "has_main"), [("depot", True), ("library", True), ("class", False)])
+def test_a_main_is_an_example_only_of_a_function_or_a_class(what: str, has_main: bool) -> None:
+    sample = sample_of(Language.CPP, SHELF, BELL, DEPOT, total=BROKEN)
+    program = str(extract_program(Problem("p", f"Implement a {what}.", Language.CPP), sample))
+    assert ("main" in program, BROKEN in program) == (has_main, has_main)
+
+
+@pytest.mark.parametrize("tests", [None, "int main() { return size() != 2; }"])
+def test_a_program_gets_the_includes_of_earlier_blocks_that_exist(judges: Judges, tests: str | None) -> None:
+    blocks = (
+        "#include <string.h>\n#include <absent/lib.h>\nint size(void) {\n    return 1;\n}\n",
+        "#include <stdio.h>\nint size(void) {\n    return 2;\n}\n",
+        '#include <math.h>\nint size(void) {\n    return stdin ? strlen("ab") : 0;\n}\n',
+    )
+    problem = Problem("p", "Write a function.", Language.CPP, tests=tests)
+    verdict = judge(judges.verifier(Language.CPP, Limits()), problem, sample_of(Language.CPP, *blocks))
+    assert verdict.passed, verdict.detail
+
+
+@pytest.mark.parametrize("entry_point", [None, "Solution", "Solution().spread", "spread"])
+@pytest.mark.parametrize("body", ["", "        return 0\n", "        return 0\n\nprint(Solution().vowels())\n"])
+def test_a_later_class_without_the_tested_method_replaces_nothing(entry_point: str | None, body: str) -> None:
+    right = "class Solution:\n    def spread(self):\n        return 6\n"
+    problem = Problem("p", "", Language.PYTHON, tests="assert Solution().spread() == 6", entry_point=entry_point)
+    sample = sample_of(Language.PYTHON, right, f"class Solution:\n    def vowels(self):\n{body}")
+    assert extract_program(problem, sample) == right
+
+
+def test_a_source_that_a_fence_interrupts_is_one_block() -> None:
+    start, rest = "struct Box {\n    int get() {\n", "        return n;\n    }\nprivate:\n    int n;\n};\n"
+    sample = Sample("p", 0, f"```cpp\n{start}```cpp\n{rest}```")
+    assert extract_program(request(Language.CPP, "class"), sample) == start + rest

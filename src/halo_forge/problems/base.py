@@ -64,6 +64,7 @@ class ProblemSet:
         edits: what the user has changed in each task, by id; see `halo_forge.problems.task_edits`.
         unedited: if there is a file of edits, the former hash of each chosen problem, in order. Dropped ones count.
         unread_keys: every key of the converted records that was not read.
+        former_name: what earlier releases called the set. Other sets may have had that name too.
     """
 
     name: str
@@ -86,6 +87,7 @@ class ProblemSet:
     edits: Mapping[str, list[str]] = field(default_factory=dict)
     unedited: Mapping[str, str] = field(default_factory=dict)
     unread_keys: tuple[str, ...] = ()
+    former_name: str | None = None
 
     @property
     def hash(self) -> str:

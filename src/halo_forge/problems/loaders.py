@@ -11,7 +11,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Generator, Iterable, Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager, redirect_stdout, suppress
+from contextlib import ExitStack, chdir, closing, contextmanager, redirect_stdout, suppress
 from importlib import invalidate_caches
 from pathlib import Path
 from types import ModuleType
@@ -19,13 +19,16 @@ from types import ModuleType
 from halo_forge._util import files
 from halo_forge._util.files import Record, Source
 from halo_forge._util.loader_names import is_loader, without_function
+from halo_forge._util.privacy import without_home
 from halo_forge.errors import ProblemFileError, UserError, did_you_mean, quote_path
 from halo_forge.host import shell_quote
 
 _MODULE = "halo_forge_loader"
 _DEFAULT_FUNCTION = "problems"
+_USUAL_STEM = "load"
+_MAX_FOLDERS_IN_NAME = 3
 _MAX_MESSAGE_CHARS = 300
-_lock = threading.RLock()  # the import path and standard output belong to the whole process
+_lock = threading.RLock()  # the import path, the working directory and standard output belong to the whole process
 
 _READERS = {  # by a file's extension: a module, and the expression that gives the rows
     ".json": ("json", "json.load(file)"),
@@ -61,6 +64,19 @@ def starter_loader(path: str) -> str:
     return f"\n{advice}\n\n{template.format(module=module, path=path, rows=rows)}"
 
 
+def folders_in_name(file: str) -> list[str]:
+    """The folders that tell one ``load.py`` from another: those on the way to it from the working directory."""
+    if Path(file).stem != _USUAL_STEM:
+        return []
+    try:
+        folder = os.path.relpath(Path(file).parent)
+    except ValueError:  # on another drive of Windows
+        folder = str(Path(file).parent)
+    # A result is published with this name, so it does not lead through the user's home.
+    names = min(Path(folder).parts, Path(without_home(os.path.abspath(folder))).parts[1:], key=len)
+    return [name for name in names if name != os.pardir][-_MAX_FOLDERS_IN_NAME:]
+
+
 def refuse_stored_loader(name: str) -> None:
     """Raise `UserError` if `name`, which a result has recorded, is a loader. The result may be someone else's."""
     if is_loader(name):
@@ -76,7 +92,13 @@ def open_loader(name: str) -> Iterator[tuple[Iterator[Record], Source]]:
     file = Path(typed).absolute()
     source = Source(name, ProblemFileError, folder=file.parent.resolve())
 
-    with _lock, _printing_to_stderr(), _importing_from(file.parent), closing(_rows(file, function, source)) as rows:
+    with (
+        _lock,
+        _printing_to_stderr(),
+        _running_as_script(file),
+        _importing_from(file.parent),
+        closing(_rows(file, function, source)) as rows,
+    ):
         yield (_record(number, row, source) for number, row in enumerate(rows, 1)), source
 
 
@@ -157,6 +179,17 @@ def _printing_to_stderr() -> Iterator[None]:
             stack.callback(sys.stdout.flush)
         stack.enter_context(redirect_stdout(sys.stderr))
         yield
+
+
+@contextmanager
+def _running_as_script(file: Path) -> Iterator[None]:
+    """Hide the command's arguments from a loader, and undo its change of the working directory."""
+    arguments, sys.argv = sys.argv, [str(file)]
+    try:
+        with chdir(os.curdir):
+            yield
+    finally:
+        sys.argv = arguments
 
 
 @contextmanager

@@ -43,7 +43,7 @@ from halo_forge.problems.base import Format, ProblemSet, UnreadableRows, build_s
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.keys import NO_KEYS, Keys, keys_of, likely_key
-from halo_forge.problems.loaders import open_loader, starter_loader
+from halo_forge.problems.loaders import folders_in_name, open_loader, starter_loader
 from halo_forge.problems.nested import unnested
 from halo_forge.problems.prepared import load_prepared
 from halo_forge.problems.reading import REFERENCE_WORDS, Reading
@@ -176,11 +176,12 @@ def _load(name_or_path: str, selection: Selection) -> ProblemSet:
 def _run_loader(name: str, selection: Selection) -> ProblemSet:
     """Like a built-in set, a loader ignores ``--key``, which may be meant for the samples or for another set."""
     file = without_function(name)
-    title = set_name(Path(file).stem + name.removeprefix(file))
+    former_title = set_name(Path(file).stem + name.removeprefix(file))
+    title = "-".join([*map(set_name, folders_in_name(file)), former_title])
     with open_loader(name) as (records, source):
         first = next(records)
         problems = build_set(title, name, itertools.chain([first], records), exact.FORMAT, source, selection)
-    return replace(problems, reading=_reading(first.data, exact.FORMAT, NO_KEYS))
+    return replace(problems, reading=_reading(first.data, exact.FORMAT, NO_KEYS), former_name=former_title)
 
 
 def load_rows(given: Sequence[Mapping[str, Any]], selection: Selection = ALL) -> ProblemSet:

@@ -24,7 +24,7 @@ from halo_forge.runs.counts import Counts
 from halo_forge.runs.identity import stored_settings
 from halo_forge.runs.inputs import ChosenProblems
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
-from halo_forge.runs.outputs import Outputs, result_file, to_human_eval
+from halo_forge.runs.outputs import Outputs, to_human_eval
 from halo_forge.runs.resume import Resumption
 from halo_forge.runs.reuse import reworded_problems
 from halo_forge.runs.sample_file import CountedSamples, changed_sample
@@ -64,9 +64,9 @@ class FromFile:
         self._path = given_path.rstrip("/") or given_path  # a folder may be typed with a slash at its end
         self._name = Path(os.path.abspath(given_path)).name  # "." has a name too
         self.origin = origin_of(self._path)
-        self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
+        self.output = chosen.result_file(spec.output, stem(self._path))
         if not _is_run_of(self.output, self._name):  # earlier releases left the name of "." out of the result's
-            self.output = result_file(spec.output, chosen.run_name(stem(self._name)))
+            self.output = chosen.result_file(spec.output, stem(self._name))
         self._files = RunFiles.of(self.output)
         stored = RunRecord() if spec.fresh else started_run(self._files)
         self._stored_file = stored.samples_file

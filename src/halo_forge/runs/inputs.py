@@ -28,8 +28,9 @@ from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
 from halo_forge.runs.dependencies import mark_unavailable
 from halo_forge.runs.fields import Shard
+from halo_forge.runs.former_names import name_for_files
 from halo_forge.runs.judging import in_language_of
-from halo_forge.runs.outputs import safe_name
+from halo_forge.runs.outputs import result_file, safe_name
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.record import ShardRecord
 from halo_forge.types import SamplingOverrides
@@ -55,10 +56,14 @@ class ChosenProblems:
     shard: Shard | None
     shard_settings: ShardRecord
 
-    def run_name(self, subject: str) -> str:
-        """The default name of the result's file."""
+    def result_file(self, output: str | Path | None, subject: str) -> Path:
+        """The result's file for ``--output``. By default, it is named after `subject` and the set."""
         part = [] if self.shard is None else [f"{self.shard.number}-of-{self.shard.parts}"]
-        return safe_name(subject, self.problems.name, *part)
+
+        def file_for(set_name: str) -> Path:
+            return result_file(output, safe_name(subject, set_name, *part))
+
+        return file_for(name_for_files(self.selection, lambda name: [file_for(name)]))
 
 
 def preview_problems(spec: RunSpec, *, needs_real_ones: bool = False) -> ChosenProblems:

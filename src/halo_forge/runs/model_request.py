@@ -22,7 +22,6 @@ from halo_forge.runs.digests import prompt_digest
 from halo_forge.runs.episode_limits import RaisedLimits
 from halo_forge.runs.inputs import ChosenProblems, load_few_shot
 from halo_forge.runs.judging import Judging
-from halo_forge.runs.outputs import result_file
 from halo_forge.runs.overlay import refuse_hidden_tests
 from halo_forge.runs.resume import (
     Resumption,
@@ -109,7 +108,7 @@ class ModelRequest:
 
     @property
     def output(self) -> Path:
-        return result_file(self.spec.output, self.chosen.run_name(self.name))
+        return self.chosen.result_file(self.spec.output, self.name)
 
     @property
     def files(self) -> RunFiles:

@@ -33,6 +33,7 @@ class ProjectRow(TypedDict, total=False):
     expected_tests: str | list[str]
     reference: dict[str, str]
     dependencies: dict[str, str | list[str]]
+    exit_status: bool
 
 
 class ProblemRow(TypedDict, total=False):

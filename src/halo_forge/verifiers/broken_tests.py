@@ -10,7 +10,11 @@ import re
 from halo_forge.types import Problem
 from halo_forge.verifiers.frameworks.messages import missing_names
 
-_MISSING_PACKAGE = re.compile(r"""cannot find package "([\w./-]+)"|unresolved import `(\w+)`""")  # Go, Rust
+_MISSING_PACKAGE = re.compile(r'cannot find package "([\w./-]+)"')  # Go
+_MISSING_CRATE = re.compile(
+    r"(?:unresolved import|find crate for|undeclared crate or module|unlinked crate|missing crate|module or crate)"
+    r" `(\w+)`"
+)
 # The installed version of a library may lack a class, or be an ES module that cannot be loaded.
 _MISSING_CLASS = re.compile(r"cannot find symbol\s+import (?:static )?(org\.(?:junit|hamcrest|assertj)\.[\w.]+);")
 _ES_MODULE = re.compile(r"ES Module:? \S*/node_modules/((?:@[\w.-]+/)?[\w.-]+)/")
@@ -25,9 +29,11 @@ _SYNTAX_ERROR = re.compile(
 
 def missing_imports(problem: Problem, output: str) -> set[str]:
     """The headers, modules and packages that the problem imports, and that `output` reports as missing."""
-    packages = {go or rust for go, rust in _MISSING_PACKAGE.findall(output) if go or rust not in problem.prompt}
+    # A module that the prompt or the reference declares is the answer's to write. Any other name is a crate.
+    own_modules = re.findall(r"\bmod (\w+)", f"{problem.prompt}\n{problem.solution or ''}")
+    packages = {*_MISSING_PACKAGE.findall(output), *set(_MISSING_CRATE.findall(output)).difference(own_modules)}
     given = f"{problem.prompt if problem.prompt_starts_program else ''}\n{problem.tests}"
-    imports = "\n".join(re.findall(r'(?m)^.*\b(?:include|import|require|from|use)\b.*|^\s*"\S+"$', given))
+    imports = "\n".join(re.findall(r'(?m)^.*\b(?:include|import|require|from|use|extern crate)\b.*|^\s*"\S+"$', given))
     # javac calls a missing class a package if a name is qualified with it, as in a.Outer.Inner.
     names = {name for name in missing_names(output) | packages if not re.search(r"(?:^|\.)[A-Z]\w*$", name)}
     names.update(_MISSING_CLASS.findall(output), _ES_MODULE.findall(output))

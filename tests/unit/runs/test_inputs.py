@@ -49,7 +49,8 @@ def test_a_shard_records_the_set_that_it_is_a_part_of() -> None:
     chosen = choose_problems(spec(shard="2/2", shuffle=3))
     whole = load_problems("p.jsonl", shuffle=3)
     assert chosen.shard_settings == ShardRecord(number=2, count=2, prompts="p.jsonl", hash=whole.hash, shuffle=3)
-    assert (chosen.run_name("org/m"), choose_problems(spec()).run_name("m")) == ("org-m-p-2-of-2", "m-p")
+    files = chosen.result_file(None, "org/m"), choose_problems(spec()).result_file(None, "m")
+    assert [file.stem for file in files] == ["org-m-p-2-of-2", "m-p"]
 
 
 def test_a_protocol_refuses_fill_in_the_middle() -> None:

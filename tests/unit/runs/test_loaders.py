@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -207,3 +208,26 @@ def test_sft_takes_a_loader_and_notices_other_references() -> None:
         hashes.add(_data_hash(Path("load.py:rows")))
     assert len(hashes) == 2
     assert as_problem_set("load.py:rows") is not None
+
+
+def test_a_loader_neither_moves_the_command_nor_sees_its_arguments(monkeypatch: pytest.MonkeyPatch) -> None:
+    start = "import argparse, os\nos.chdir('set')\nargparse.ArgumentParser().parse_args()"
+    monkeypatch.setattr(sys, "argv", ["halo-forge", "data", "check"])
+    folder = Path.cwd()
+
+    assert len(load_problems(loader(ROW, start=start, name="set/load.py")).problems) == 1
+    assert (Path.cwd(), sys.argv[1:]) == (folder, ["data", "check"])
+
+
+def test_each_load_py_has_its_own_result_and_finds_that_of_an_earlier_release() -> None:
+    first, second = loader(ROW, name="one/load.py"), loader(ROW | {"prompt": "Write f!"}, name="two/load.py")
+    write_answers(a=[RIGHT])
+    own = Path(run(prompts=first, output=None)[0].path)
+    assert own.name.endswith("-one-load.json")
+
+    former = own.with_name(own.name.replace("-one-load", "-load"))
+    for path in own.parent.iterdir():
+        path.rename(path.with_name(path.name.replace("-one-load", "-load")))
+    assert Path(run(prompts=second, output=None)[0].path).name.endswith("-two-load.json")
+    assert Path(run(prompts=first, output=None)[0].path) == former
+    assert load_problems(loader(ROW)).name == "load"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.project import inline_tests
 from halo_forge.types.project import Project, Tree
 
 SOURCE = '#![no_std]\nconst A: &str = "\n}#[test] {";\n#[cfg(not(test))]\nfn a() {}\n#[cfg(test)]\n#[macro_use]\nmod m;'

@@ -39,6 +39,7 @@ _FINDING_TITLES = {
     AuditFinding.REFERENCE_FAILS: "the reference fails",
     AuditFinding.FLAKY: "the reference is flaky",
     AuditFinding.EMPTY_PASSES: "an empty answer passes",
+    AuditFinding.DELETED_TESTS_PASS: "deleting tests passes",
     AuditFinding.CONSTANT_PASSES: "a constant passes",
     AuditFinding.WRONG_SUBMISSION_PASSES: "a wrong submission passes",
     AuditFinding.RIGHT_SUBMISSION_FAILS: "a right submission fails",

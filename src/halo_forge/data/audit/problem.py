@@ -9,15 +9,18 @@ from enum import StrEnum
 
 from pydantic import BaseModel
 
-from halo_forge.answers.code_blocks import code_block
+from halo_forge.answers.code_blocks import code_block, whole_files
 from halo_forge.answers.extract import extract_program, labelled_language
 from halo_forge.data.audit import trivial
+from halo_forge.data.audit.deleted_tests import answers_without_tests
 from halo_forge.data.audit.mutants import mutants
 from halo_forge.data.audit.several_answers import why_needs_checker
 from halo_forge.data.from_repo.commits.review import why_unfair
 from halo_forge.problems.code_prompts import parse_python
 from halo_forge.runs.stubs import judge_stub
 from halo_forge.runs.submissions import SubmissionJudge
+from halo_forge.tasks.project.task import KIND as OWN_PROJECT
+from halo_forge.tasks.project.verifier import project_of
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Submission, TestStyle, Verdict
 from halo_forge.verifiers.base import Verifier
@@ -43,6 +46,7 @@ class AuditFinding(StrEnum):
     MUTANTS_PASS = "mutants_pass"
     NEEDS_CHECKER = "needs_checker"
     UNFAIR_TASK = "unfair_task"
+    DELETED_TESTS_PASS = "deleted_tests_pass"
 
 
 Finding = AuditFinding  # alias for the name in earlier releases
@@ -76,8 +80,9 @@ class ProblemAudit(BaseModel):
 
     @property
     def is_proved(self) -> bool:
-        """Whether the reference passes, and a stub fails."""
-        doubts = (AuditFinding.NOT_JUDGED, AuditFinding.NO_TESTS, AuditFinding.EMPTY_PASSES)
+        """Whether the reference passes, and a stub fails, also if it deletes tests."""
+        stub_passes = (AuditFinding.EMPTY_PASSES, AuditFinding.DELETED_TESTS_PASS)
+        doubts = (AuditFinding.NOT_JUDGED, AuditFinding.NO_TESTS, *stub_passes)
         return set(self.reference) == {Outcome.ACCEPTED} and self.findings.keys().isdisjoint(doubts)
 
 
@@ -104,6 +109,8 @@ class Auditor:
             return audit
         if problem.is_tree:  # a project of several files
             self._check_untouched(problem, audit)
+            if kind_of(problem) is OWN_PROJECT and not audit.findings:  # other kinds put their tests back
+                self._check_deleted_tests(problem, audit)
             if reasons := list(why_unfair(problem)):
                 audit.findings[AuditFinding.UNFAIR_TASK] = "\n".join(reasons)
             return audit
@@ -157,6 +164,13 @@ class Auditor:
             audit.findings.setdefault(AuditFinding.NOT_JUDGED, verdict.detail)
         elif problem.solution is None and (why := kind.why_unsolvable(problem, verdict)) is not None:
             audit.findings[AuditFinding.NOT_JUDGED] = f"{why}\n{verdict.detail}"
+
+    def _check_deleted_tests(self, problem: Problem, audit: ProblemAudit) -> None:
+        for files in answers_without_tests(project_of(problem)):
+            if judge(self._verifier, problem, Sample(problem.id, 0, whole_files(files))).passed:
+                advice = "move them to a file that is not editable"
+                audit.findings[AuditFinding.DELETED_TESTS_PASS] = f"tests in {', '.join(files)}; {advice}"
+                return
 
     def _check_submissions(self, problem: Problem, audit: ProblemAudit) -> None:
         for submission in problem.submissions:

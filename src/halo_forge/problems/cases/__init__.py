@@ -32,6 +32,9 @@ _ANY_FUNCTION = "solve"  # what the model is asked for if the row has no name at
 def problem_of(cases: Cases, build: Callable[[Form], Problem]) -> Problem:
     """The problem that `build` makes of the likeliest form, with the others as its `Problem.other_readings`."""
     first, *others = _forms(cases)
+    if first.calls and not first.calls.methods and (rival := signatures.rival_of(first.calls.function, cases)):
+        raise Unreadable(f"may call {first.calls.function} or {rival}; add 'entry_point' with the tested function")
+
     problem = build(first)
     if first.calls and not first.calls.methods and signatures.is_from_prose(first.calls.function, cases):
         problem = replace(problem, function_is_guessed=True)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import builtins
+import keyword
 import re
+from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
@@ -16,6 +18,10 @@ _DEFINITION = re.compile(r"\bdef (?!__|main\b)(\w+)\(")
 _MENTION = re.compile(r"(?<![\w.\\])(?!O\(|main\()([A-Za-z_]\w*)\((?=[A-Za-z_])")  # add(a, b), but not O(n)
 _CODE_SPAN = re.compile(r"`(?!main\b)([A-Za-z_]\w*)(?:\(\))?`")
 _FORMULA = re.compile(rf"(?<=\)) ?=(?![=>])[^,.;\n]*|\bO{_PARAMETER_LIST}")  # an equation's right side, or O(…)
+_FUNCTION = re.compile(r"^([ \t]*+)def (?P<name>\w+)\(.*(?:\n++\1[ \t].*)*", re.M)  # with its body
+_RETURNS = re.compile(r"(?:^|:)[ \t]*+(?:return|yield) (?!None\b)", re.M)
+_FENCED = re.compile(r"```.*?```", re.S)
+_SNAKE_CASE = re.compile(r"(?<![\w.])[a-z][a-z\d]*+_\w++(?! ?=|\.\w)")  # but no variable that is assigned, and no file
 _MAX_CANDIDATES = 20
 
 
@@ -63,6 +69,24 @@ def shown_function(cases: Cases) -> str | None:
 def is_from_prose(function: str, cases: Cases) -> bool:
     """Whether no key, ``def`` or reference has the name. It may then be a variable or a formula."""
     return not (named_function(cases) or cases.reference_names or signature_of(function, cases).definition)
+
+
+def rival_of(function: str, cases: Cases) -> str | None:
+    """Another name that the prompt may ask for, if it has all of `function`, which may then be only a helper."""
+    if named_function(cases) or cases.reference_names or cases.starter:
+        return None
+    finished = [match for match in _FUNCTION.finditer(cases.prompt) if _RETURNS.search(match[0])]
+    if function not in (match["name"] for match in finished):
+        return None
+
+    rest = cases.prompt
+    for match in finished:
+        rest = rest.replace(match[0], "")
+    # Once the prose has named the function, as a task of repair does, only a signature speaks against it.
+    start = re.split(rf"\b{function}\b", _FENCED.sub("", rest))[0]
+    names = [*_mentioned(replace(cases, prompt=_FORMULA.sub("", rest))), *_CODE_SPAN.findall(start)]
+    known = {*vars(builtins), *keyword.kwlist, *(word for match in finished for word in re.findall(r"\w+", match[0]))}
+    return next((name for name in [*names, *_SNAKE_CASE.findall(start)] if name not in known), None)
 
 
 def _mentioned(cases: Cases) -> list[str]:

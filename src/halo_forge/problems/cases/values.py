@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from halo_forge.problems.cases.assertions import equals_text_or_value
@@ -29,10 +30,11 @@ _STRING_KEYS = re.compile(r"(?i:dict|mapping)\[str\b")
 
 
 class _Values(NamedTuple):
-    """One reading of the inputs or of the outputs, with an item for each case."""
+    """One reading of the inputs or of the outputs, with an item for each case. `keywords` are passed by name."""
 
     items: Sequence[Any]
     needs_reference: bool = False
+    keywords: Sequence[dict[str, Any]] = ()
 
 
 def forms_of(cases: Cases, function: str | None) -> list[Form]:
@@ -51,7 +53,10 @@ def forms_of(cases: Cases, function: str | None) -> list[Form]:
         for results in _results(cases, signature):
             needs_reference = arguments.needs_reference or results.needs_reference
             pairs = list(zip(arguments.items, results.items, strict=True))
-            likely, *unlikely = _calls(pairs, function, cases, signature)
+            options = [(keywords, None) for keywords in arguments.keywords]
+            likely, *unlikely = (
+                judging.with_options(calls, options, None) for calls in _calls(pairs, function, cases, signature)
+            )
             likely = replace(likely, parameters=_untold_parameters(function, cases, signature))
             forms.append(Form(function, likely, needs_reference=needs_reference))
             for calls in unlikely:
@@ -76,6 +81,8 @@ def _arguments(cases: Cases, signature: Signature, *, is_guess: bool) -> Iterato
 
     if any(inputs) and all(isinstance(given, dict) and given.keys() == set(names[: len(given)]) for given in inputs):
         yield _Values([[given[name] for name in names[: len(given)]] for given in inputs])
+    elif (named := _by_name(cases, signature)) is not None:
+        yield named
     elif cases.are_arguments:
         yield _Values(spread)
     elif all(_has_only_args(given) for given in inputs):
@@ -99,6 +106,30 @@ def _arguments(cases: Cases, signature: Signature, *, is_guess: bool) -> Iterato
         takes_any_number = signature.parameters.startswith("*")
         is_settled = takes_any_number or (lengths == {1} and not isinstance(inputs[0], dict))
         yield _Values(alone, needs_reference=is_settled)
+
+
+def _by_name(cases: Cases, signature: Signature) -> _Values | None:
+    """The arguments of objects whose keys are parameters. From the first one that a case skips, they go by name."""
+    inputs = cases.inputs
+    if not any(inputs) or not all(isinstance(given, dict) for given in inputs):
+        return None
+
+    keys = {key for given in inputs for key in given}
+    if keys <= set(re.findall(r"\w+", signature.parameters)) and (cases.are_arguments or keys <= set(signature.names)):
+        order = signature.names
+    elif not cases.are_arguments or signature.names:
+        return None
+    else:  # only the cases show the order
+        order = tuple(max(inputs, key=len))
+        if not all(given.keys() == set(order[: len(given)]) for given in inputs):
+            if not keys <= set(re.findall(r"\w+", cases.prompt + cases.starter)):
+                raise Unreadable("pass arguments by names that the prompt lacks; write the function's signature in it")
+            order = ()
+
+    leading = [list(takewhile(given.__contains__, order)) for given in inputs]
+    pairs = list(zip(inputs, leading, strict=True))
+    keywords = [{key: value for key, value in given.items() if key not in names} for given, names in pairs]
+    return _Values([[given[name] for name in names] for given, names in pairs], keywords=keywords)
 
 
 def _has_only_args(given: Any) -> bool:

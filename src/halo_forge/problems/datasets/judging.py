@@ -171,7 +171,9 @@ def with_options(calls: Calls, options: Pairs, row_tolerance: Any) -> Calls:
         if keywords and not isinstance(keywords, dict):
             raise Unreadable("need an object as their 'kwargs'")
         if keywords or allowed is not None:
-            cases[number] = replace(cases[number], keywords=as_python(keywords) if keywords else "", tolerance=allowed)
+            named = cases[number].keywords  # an object under 'args' may have left some
+            merged = (parse_literal(named) if named else {}) | (keywords or {})
+            cases[number] = replace(cases[number], keywords=as_python(merged) if merged else "", tolerance=allowed)
     return replace(calls, cases=tuple(cases))
 
 

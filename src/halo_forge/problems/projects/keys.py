@@ -67,6 +67,7 @@ class ProjectRecord(ClosedRecord):
     expected_tests: _TextOrList | None = None
     reference: dict[str, Characters] | None = None
     dependencies: DependenciesRecord | None = None
+    exit_status: bool | None = None
 
 
 def with_project(problem: Problem, project: Project, shown: tuple[str, ...] = ()) -> Problem:
@@ -101,6 +102,8 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
         expected_tests=tuple(dict.fromkeys(fields.expected_tests or ())),
         reference=fields.reference or {},
     )
+    if fields.exit_status:
+        project = _judged_by_exit_status(project)
     shown = _normalised(fields.show or [])
     _validate_paths(project, shown)
     if fields.hidden is not None:
@@ -109,6 +112,14 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
     if fields.dependencies is not None:
         project = _with_dependencies(project, fields.dependencies)
     return with_project(problem, project, shown)
+
+
+def _judged_by_exit_status(project: Project) -> Project:
+    """The project with a command that reports its exit status as one test. Nothing else has to know the key."""
+    if project.expected_tests:
+        raise ValueError("'project.exit_status' makes the command one test; remove 'expected_tests'")
+    test = f'if (\n{project.test}\n) >&2; then echo "ok 1 all"; else echo "not ok 1 all"; fi > "$REPORT"'
+    return replace(project, test=test, expected_tests=("all",))
 
 
 def _with_dependencies(project: Project, fields: DependenciesRecord) -> Project:
@@ -162,7 +173,8 @@ def _validate_paths(project: Project, shown: tuple[str, ...]) -> None:
         if not any(matches(path, pattern) for path in paths):
             raise ValueError(f"the project has no file {quote(pattern)} to show; {_advice(pattern, paths)}")
     if not project.expected_tests and not project.reference:
-        raise ValueError("'project' does not say which tests have to pass; add 'expected_tests' or a 'reference'")
+        advice = "add 'expected_tests' or a 'reference', or set 'exit_status' to true"
+        raise ValueError(f"'project' does not say which tests have to pass; {advice}")
 
 
 def _advice(unmatched_pattern: str, paths: list[str]) -> str:

@@ -57,6 +57,7 @@ from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
+from halo_forge.runs.former_names import name_for_files
 from halo_forge.runs.inputs import choose_problems, download_model, id_file, preview_problems
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.runs.opening_notes import announce_shared_keys
@@ -242,7 +243,11 @@ def _prepare(
     chosen = preview_problems(spec, needs_real_ones=has_result) if dry_run else choose_problems(spec)
     problem_set = adapt_to_verifier(chosen.problems, spec.verifier, ignore)
     names = _model_names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
-    folder = _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
+
+    def folder_for(set_name: str) -> Path:
+        return _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], set_name))
+
+    folder = folder_for(name_for_files(problem_set, lambda one: (folder_for(one) / f"{name}.json" for name in names)))
     seed = 0 if settings.seed is None else settings.seed
     problems = _usable_problems(problem_set)
     outputs = [folder / f"{name}.json" for name in names]

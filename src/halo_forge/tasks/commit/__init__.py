@@ -1,5 +1,5 @@
 """The task of re-implementing a commit of a repository, judged by that commit's tests (docs/reference/commits.md).
 
 `task` implements the interface, and `verifier` has what differs from judging any other project. `installed_packages`
-mounts the user's installed dependencies, and `inline_tests` restores the tests in source files.
+mounts the user's installed dependencies.
 """

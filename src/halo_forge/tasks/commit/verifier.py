@@ -7,10 +7,10 @@ from dataclasses import replace
 from functools import partial
 
 from halo_forge.sandbox.base import Command, ResourceLimits
-from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.commit.installed_packages import CommitEnvironments, commit_of
 from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.tasks.function.origins import CommitOrigin, commit_origin
+from halo_forge.tasks.project import inline_tests
 from halo_forge.tasks.project.applying import Patched
 from halo_forge.tasks.project.command import TestRun, encode_text, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, results_of, with_current_names

@@ -6,6 +6,8 @@ The verifier takes three steps, so that an answer is not judged by tests that it
 2. `belongs_to_tests` finds the changed files that are left out of an answer, such as ``conftest.py``.
 3. `changed_test` finds an expected test that the answer has rewritten in a source file. The answer then fails.
 
+`inline_tests` then puts back the tests that an answer has left out of a Rust file.
+
 The other public functions lend the same patterns to ``data from-repo`` and to SWE-bench. The patterns fit the usual
 runners. If they are inconclusive, a test counts as a hidden one, and a file as part of the answer.
 """
@@ -69,6 +71,11 @@ def changed_test(project: Project, files: Mapping[str, str], expected: Iterable[
             if in_answer[name] != original[name] and not reference_changes_test:
                 return name
     return None
+
+
+def keeps_tests(old: str, new: str) -> bool:
+    """Whether a new version of a source has all tests of the old one, unchanged."""
+    return _test_bodies(old).items() <= _test_bodies(new).items()
 
 
 def belongs_to_tests(project: Project, path: str, text: str) -> bool:

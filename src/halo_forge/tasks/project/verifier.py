@@ -27,7 +27,7 @@ from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.dependencies import packages_of, store
 from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError
-from halo_forge.tasks.project import forgery, own_tests
+from halo_forge.tasks.project import forgery, inline_tests, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch, files_of
 from halo_forge.tasks.project.command import TestRun, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
@@ -44,6 +44,7 @@ from halo_forge.version import JUDGE_REVISION, __version__
 
 _BUILD_AND_TEST_S = 55.0  # added to the run's CPU limit for a program; the default total is 60 s
 _NO_REPORT_MESSAGE = "its command 'test' writes no report of a test to $REPORT"
+_REPORT_ADVICE = "with pytest, add --junitxml=\"$REPORT\", or else set 'exit_status' to true"
 _TMP_MB = 1024  # in addition to the size of the project's files
 _CACHE = "references"
 _BASELINE_FILE = "baseline.json"
@@ -152,7 +153,7 @@ class ProjectVerifier:
             if faults and (shared_faults := faults & self._untouched_baseline(problem).faults):
                 raise JudgeError(f"the project does not work here, with or without this answer: {min(shared_faults)}")
             if run.built and not run.report and not _mentions_report(project):  # then no answer could pass
-                raise JudgeError(f'{_NO_REPORT_MESSAGE}; with pytest, add --junitxml="$REPORT"')
+                raise JudgeError(f"{_NO_REPORT_MESSAGE}; {_REPORT_ADVICE}")
             return
         if faults:  # the machine may have changed since the reference passed
             self._reference_baseline(problem, key, trusts_cache=False)
@@ -268,6 +269,7 @@ class ProjectVerifier:
         project, dependencies = project_of(problem), self.dependencies(problem)
         if patched is not None:
             project, changed = patched.apply_to(project, changed)
+        changed = inline_tests.with_given_tests(project_of(problem), changed)
         command = project_command(_with_corrected_runner(_with_node_modules(project)), changed, self._limits(problem))
         return TestRun.of(self._run_with_tools(command, dependencies))
 
@@ -314,7 +316,7 @@ def _notes_on_edits(project: Project, files: Mapping[str, str], ignored_paths: S
     """Lines for a failed answer's detail, about edits that may not have done what the model intended."""
     if ignored_paths:
         yield f"changes to the tests and their configuration were left out: {', '.join(ignored_paths)}"
-    for path, text in files.items():
+    for path, text in inline_tests.with_given_tests(project, files).items():
         if dropped := recaps.dropped_definitions(text, project.text(path) or ""):
             names = ", ".join(dropped[:_MAX_NAMED])
             yield f"{path} no longer defines {names}; a code block replaces the whole file"
@@ -390,6 +392,8 @@ def _verdict(
         outcome = Outcome.RUNTIME_ERROR
     else:
         outcome = Outcome.WRONG_ANSWER
+    if not has_ended_early and not all(test.message.strip() for test in failed):  # only the output can tell why
+        detail += f"\n\n{run.output[-MAX_DETAIL_CHARS // 2 :]}"
     errors = messages.failed_tests(failed, len(results), seen_by_model)
     return build(outcome, detail=detail, errors=errors, passed=len(results) - len(failed))
 

@@ -10,8 +10,7 @@ from pathlib import PurePosixPath
 
 from halo_forge.answers.lexer import Lexer, lexer_for
 from halo_forge.problems.projects.commits import differing_paths
-from halo_forge.tasks.commit import inline_tests
-from halo_forge.tasks.project import own_tests
+from halo_forge.tasks.project import inline_tests, own_tests
 from halo_forge.tasks.project.command import encode_text
 from halo_forge.types.languages import NAMES, Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_test_file

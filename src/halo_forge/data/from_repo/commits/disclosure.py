@@ -22,7 +22,7 @@ from halo_forge.data.from_repo.commits.definitions import WORD, Definition, defi
 from halo_forge.data.from_repo.commits.roles import is_build_file
 from halo_forge.data.from_repo.commits.standard_names import standard_names
 from halo_forge.data.from_repo.commits.values import unstated_choices, with_other_numbers
-from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.project import inline_tests
 from halo_forge.tasks.project.own_tests import is_defined_as, split_tests
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree

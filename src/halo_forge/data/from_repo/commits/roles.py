@@ -18,7 +18,7 @@ from pathlib import PurePosixPath
 
 from halo_forge.data.from_repo.commits.change import is_documentation, language_of, text_of
 from halo_forge.problems.projects.tree import parent_directories
-from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.project import inline_tests
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_below, is_test_file
 

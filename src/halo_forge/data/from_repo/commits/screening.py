@@ -21,8 +21,7 @@ from halo_forge.data.from_repo.commits.suites import BUILD_STEP, CommandSet
 from halo_forge.data.from_repo.commits.trials import RepeatedRun, best_run, run_repeated
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import quote
-from halo_forge.tasks.commit import inline_tests
-from halo_forge.tasks.project import own_tests
+from halo_forge.tasks.project import inline_tests, own_tests
 from halo_forge.tasks.project.applying import Patched
 from halo_forge.tasks.project.command import TestRun
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, results_of, without_dates

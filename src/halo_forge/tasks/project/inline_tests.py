@@ -1,4 +1,4 @@
-"""Separates Rust's unit tests from the source file that contains them, so that a commit's tests can judge any answer.
+"""Separates Rust's unit tests from the source file that contains them, so that they can judge any answer.
 
 A test is a top-level item marked ``#[test]`` or ``#[cfg(test)]``. Macros stay in place, because their order matters.
 """
@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from halo_forge.answers.lexer import RUST
+from halo_forge.tasks.project.own_tests import keeps_tests
 from halo_forge.types.project import Project
 
 # #[test], #[tokio::test], #[cfg(test)], #[cfg(all(unix, test))]
@@ -46,6 +47,20 @@ def with_reference_tests(project: Project, changed: Mapping[str, str]) -> dict[s
         if path.endswith(".rs") and (original := project.text(path)) is not None:
             tests = split(path, project.reference.get(path, original))[1]
             files[path] = f"{without_tests(path, changed.get(path, original))}\n{tests}\n"
+    return files
+
+
+def with_given_tests(project: Project, changed: Mapping[str, str]) -> dict[str, str]:
+    """The changed files, in which the tests that the project had take the place of the answer's own.
+
+    If the reference changes or removes some tests of a file, they do not hold for a right answer, and are not restored.
+    """
+    files = dict(changed)
+    for path, text in changed.items():
+        given = split(path, project.text(path) or "")[1]
+        if given and keeps_tests(given, split(path, project.reference.get(path, ""))[1] or given):
+            source, own = split(path, text)
+            files[path] = text if own == given else f"{source}\n{given}\n"
     return files
 
 
