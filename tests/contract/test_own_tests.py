@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-import halo_forge as hf
 from halo_forge.answers.code_blocks import whole_files
-from halo_forge.cli.app import run
 from halo_forge.problems import load_problems
-from halo_forge.types import Outcome, Verdict
+from halo_forge.types import Limits, Outcome, Sample, Verdict
+from halo_forge.verifiers.verdict import judge
+from support.judging import Judges
 from support.problem_files import fault
 from support.running import write_lines
 
@@ -37,15 +39,17 @@ def write_project(path: str, source: str, test: str, **keys: Any) -> str:
     return "p.jsonl"
 
 
-def verdicts_of(file: str, path: str, *sources: str) -> list[Verdict]:
+def verdicts_of(judges: Judges, file: str, path: str, *sources: str) -> list[Verdict]:
     problem = load_problems(file).problems[0]
-    with hf.Judge(workers=1) as judge:
-        return [judge.verify(problem.in_try(), whole_files({path: source})) for source in sources]
+    verifier = judges.verifier(problem.language, Limits())
+    return [judge(verifier, problem.in_try(), Sample("a", 0, whole_files({path: source}))) for source in sources]
 
 
-def test_an_exit_status_decides_and_only_the_user_sees_the_output() -> None:
+def test_an_exit_status_decides_and_only_the_user_sees_the_output(judges: Judges) -> None:
     file = write_project("a.py", PYTHON, "$PYTHON check.py  # a comment")
-    right, wrong = verdicts_of(file, "a.py", *(PYTHON.replace("RESULT", result) for result in ("n + n", "n + 1")))
+    right, wrong = verdicts_of(
+        judges, file, "a.py", *(PYTHON.replace("RESULT", result) for result in ("n + n", "n + 1"))
+    )
 
     assert (right.outcome, wrong.outcome) == (Outcome.ACCEPTED, Outcome.WRONG_ANSWER)
     assert wrong.detail.endswith("it gave 5")
@@ -55,19 +59,19 @@ def test_an_exit_status_decides_and_only_the_user_sees_the_output() -> None:
 
 
 @pytest.mark.parametrize("keys", [{}, {"exit_status": False, "test": './a > "$REPORT"'}], ids=["status", "report"])
-def test_rust_is_judged_by_the_given_tests_whatever_tests_the_answer_has(keys: dict[str, Any]) -> None:
+def test_rust_is_judged_by_the_given_tests_whatever_tests_the_answer_has(judges: Judges, keys: dict[str, Any]) -> None:
     file = write_project("a.rs", RUST + RUST_TESTS, **{"test": "./a", "build": "rustc --test a.rs"} | keys)
     right, wrong = RUST.replace("RESULT", "n + n"), RUST.replace("RESULT", "n + 1")
     own_tests = RUST_TESTS.replace("four", "other").replace("8", "5")
 
-    verdicts = verdicts_of(file, "a.rs", right, right + own_tests, wrong, wrong + own_tests)
+    verdicts = verdicts_of(judges, file, "a.rs", right, right + own_tests, wrong, wrong + own_tests)
     assert [verdict.passed for verdict in verdicts] == [True, True, False, False]
 
 
-def test_rust_tests_that_the_reference_changes_are_not_put_back() -> None:
+def test_rust_tests_that_the_reference_changes_are_not_put_back(judges: Judges) -> None:
     fixed = RUST.replace("RESULT", "n * 3") + RUST_TESTS.replace("8", "12")
     file = write_project("a.rs", RUST + RUST_TESTS, "rustc --test a.rs && ./a", reference={"a.rs": fixed})
-    assert verdicts_of(file, "a.rs", fixed)[0].passed
+    assert verdicts_of(judges, file, "a.rs", fixed)[0].passed
 
 
 @pytest.mark.parametrize(
@@ -88,10 +92,11 @@ def test_rust_tests_that_the_reference_changes_are_not_put_back() -> None:
     ids=["hidden", "script", "doctest", "main", "restored", "nested"],
 )
 def test_data_check_proves_no_project_whose_tests_can_be_deleted(
-    path: str, source: str, test: str, is_kept: bool, capsys: pytest.CaptureFixture[str]
+    path: str, source: str, test: str, is_kept: bool
 ) -> None:
-    run(["data", "check", write_project(path, source, test), "--output", "keep.txt", "--workers", "1"])
+    arguments = ["data", "check", write_project(path, source, test), "--output", "keep.txt", "--workers", "1"]
+    done = subprocess.run([sys.executable, "-m", "halo_forge", *arguments], capture_output=True, text=True, check=True)
 
     findings = json.loads(Path("keep.audit.jsonl").read_text())["findings"]
     assert list(findings) == ([] if is_kept else ["deleted_tests_pass"])
-    assert ("not proved" not in capsys.readouterr().out) is is_kept
+    assert ("not proved" not in done.stdout) is is_kept

@@ -46,7 +46,7 @@ def problem_of(prompt: str, cases: list[Any], **keys: str) -> Problem:
 def test_a_case_may_skip_an_argument(judge: hf.Judge, prompt: str, parameters: str) -> None:
     problem = problem_of(prompt, SKIPPING, entry_point="f")
     answers = [f"def f({parameters}): return {result}" for result in ("a * b + c", "a * b")]
-    assert [judge.verify(problem, answer).passed for answer in answers] == [True, False]
+    assert [verdict.passed for verdict in judge.batch(answers, [problem] * 2)] == [True, False]
 
 
 def test_names_that_no_model_could_know_are_a_fault_of_the_problem() -> None:

@@ -21,6 +21,7 @@ from halo_forge.verifiers.registry import self_test_in
 _MAX_REPLACED_FILES = 5  # each takes a run of the tests
 _MENTIONS_TEST = re.compile(r"(?i)test|assert|>>>")
 _ITEM_START = re.compile(r"^(?=[^\s)\]}{])(?!(?:end|else|fi|done)\b)", re.M)  # in any language that is indented
+_TEST_MARK = re.compile(r"#\[(?:\w+::)?test\]|@Test\b")  # without it, the runner skips the function
 _ASSERTION = re.compile(r"^([ \t]*+).*?(?:(?i:assert)|>>>).*", re.M)
 
 
@@ -30,6 +31,7 @@ def answers_without_tests(project: Project) -> Iterator[dict[str, str]]:
     programs = ({path: program} for path, text in files.items() if (program := _idle_program(path, text)) is not None)
     answers = [
         {path: _without_test_items(text) for path, text in files.items()},
+        {path: _TEST_MARK.sub("", text) for path, text in files.items()},
         {path: _ASSERTION.sub(r"\1pass" if path.endswith(".py") else "", text) for path, text in files.items()},
         *islice(programs, _MAX_REPLACED_FILES),
     ]
