@@ -409,6 +409,18 @@ def test_a_program_gets_the_includes_of_earlier_blocks_that_exist(judges: Judges
     assert verdict.passed, verdict.detail
 
 
+@pytest.mark.parametrize(("header_includes", "compiles"), [("", False), ("#include <string>\n", True)])
+def test_a_header_gets_no_includes_from_the_main_file(judges: Judges, header_includes: str, compiles: bool) -> None:
+    blocks = (
+        '#include <iostream>\n#include "Desk.h"\nint main() {\n    Desk().open("a");\n}\n',
+        f"{header_includes}class Desk {{\npublic:\n    void open(const std::string& name);\n}};\n",
+        '#include "Desk.h"\n#include <iostream>\nvoid Desk::open(const std::string& id) {\n    std::cout << id;\n}\n',
+    )
+    problem = Problem("p", "Write the first code of a trading platform.", Language.CPP)
+    verdict = judge(judges.verifier(Language.CPP, Limits()), problem, sample_of(Language.CPP, *blocks))
+    assert verdict.passed == compiles, verdict.detail
+
+
 @pytest.mark.parametrize("entry_point", [None, "Solution", "Solution().spread", "spread"])
 @pytest.mark.parametrize("body", ["", "        return 0\n", "        return 0\n\nprint(Solution().vowels())\n"])
 def test_a_later_class_without_the_tested_method_replaces_nothing(entry_point: str | None, body: str) -> None:

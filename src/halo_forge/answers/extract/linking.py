@@ -30,7 +30,7 @@ _PHP_FILE_START = re.compile(r"\A\s*+<\?php\b|^declare ?\(strict_types ?= ?1\);|
 def link(pieces: Sequence[TopLevel], own_files: Collection[str]) -> str:
     """The source of the whole program. `own_files` are the file names that the answer has written beside its code."""
     language = pieces[0].code.language
-    parts = list(_in_order_of_use(pieces))
+    parts = list(_in_order_of_use(_leading_headers_first(pieces) if _LINKERS.get(language) is _link_c else pieces))
     return _LINKERS.get(language, _link_plainly)(parts, own_files).strip("\n") + "\n"
 
 
@@ -59,6 +59,24 @@ def without_unused_imports(source: str, language: Language) -> str:
     used = {"_", ".", *re.findall(r"(?<![\w.])(\w++)\.", Code(source, language).masked)}
     line = re.compile(rf"^import {_GO_IMPORT.pattern}\n", re.M)
     return line.sub(lambda spec: spec[0] if (spec[1] or spec[2]) in used or "." in spec[0] else "", source)
+
+
+def _leading_headers_first(pieces: Sequence[TopLevel]) -> Sequence[TopLevel]:
+    """Moves the headers with which a file begins above an earlier main file, whose includes they could not rely on."""
+    if not pieces[0].has_main:
+        return pieces
+    first_includes = (_LOCAL_INCLUDE.match(piece.code.text, _first_include(piece)) for piece in pieces)
+    stems = {include[1].partition(".")[0] for include in first_includes if include}
+
+    def is_leading_header(piece: TopLevel) -> bool:
+        stands_alone = not piece.has_main and not _LOCAL_INCLUDE.search(piece.code.text)
+        return stands_alone and any(part.is_type and part.names & stems for part in piece.parts)
+
+    return sorted(pieces, key=lambda piece: not is_leading_header(piece))
+
+
+def _first_include(piece: TopLevel) -> int:
+    return include.start() if (include := re.search(r"^[ \t]*+#[ \t]*+include", piece.code.masked, re.M)) else 0
 
 
 def _in_order_of_use(pieces: Sequence[TopLevel]) -> Iterator[Part]:
