@@ -155,14 +155,19 @@ class RunningAnswer:
         return AnswerProgress(*self.start.key, self.start.n_tokens + self._new_tokens, self._is_thinking, last_words)
 
     def _catch_up(self) -> None:
-        for position in range(self._watched, len(self.thoughts)):  # `thoughts` is appended to last
-            text, thought, was_thinking = self.texts[position], self.thoughts[position], self._watch.is_thinking
-            self._watch.add(text)
-            self._has_text = self._has_text or bool(text.strip())
-            self._chars += len(text) + len(thought)
-            self._watched = position + 1
-            if thought or was_thinking or self._watch.is_thinking:
-                self._thinking_pieces = self._watched
+        thoughts = self.thoughts[self._watched :]  # `thoughts` is appended to last
+        texts = self.texts[self._watched : self._watched + len(thoughts)]
+        is_thinking = self._watch.is_thinking
+        for position, (text, thought) in enumerate(zip(texts, thoughts, strict=True), self._watched + 1):
+            was_thinking = is_thinking
+            if text:
+                self._watch.add(text)
+                is_thinking = self._watch.is_thinking
+            if thought or was_thinking or is_thinking:
+                self._thinking_pieces = position
+        self._has_text = self._has_text or any(map(str.strip, texts))
+        self._chars += sum(map(len, texts)) + sum(map(len, thoughts))
+        self._watched += len(thoughts)
 
     @property
     def _is_thinking(self) -> bool:
