@@ -349,7 +349,8 @@ def test_one_request_that_always_fails_is_given_up_while_others_go_on() -> None:
 def test_a_refusal_is_told_at_once(refusal: Act, says: str) -> None:
     with serving(lambda *_: refusal) as server, pytest.raises(ModelError, match=says) as caught:
         drawn(server, 1)
-    assert len(server.asked) == 1
+    control_requests = 1 if refusal.status == 403 else 0  # a firewall may block only this prompt
+    assert len(server.asked) == 1 + control_requests
     assert "\n" not in str(caught.value)
 
 

@@ -161,7 +161,7 @@ def request_headers(request: Request, settings: SamplingSettings, fmt: RequestFo
 
 
 def cache_key(request: Request) -> str:
-    """A key that all steps of an episode share, also after it is resumed: a digest of its index and its task."""
+    """A key that all turns of a conversation share, also after it is resumed: a digest of its index and its task."""
     task = next((message.content for message in request.prompt.messages if message.role == "user"), "")
     return hashlib.sha256(f"{request.first_index}\0{task}".encode(errors="surrogatepass")).hexdigest()[:32]
 
