@@ -83,6 +83,14 @@ def test_a_stop_after_the_thinking_keeps_both_parts() -> None:
     assert (line["reasoning"], line["text"], line["anomalies"]) == (prose(400), said, ["continued"])
 
 
+def test_new_answers_wait_until_the_server_is_tested_for_a_stopped_one() -> None:
+    stopped(pausing(Writer(THOUGHT), 600), 600, samples=3, concurrency=1)
+    with serving(Writer(THOUGHT)) as server:
+        run(model=server.url, samples=3, limit=1, concurrency=3)
+    is_short = [(asked.body.get("max_tokens") or WHOLE) <= 32 for asked in server.asked if "messages" in asked.body]
+    assert (is_short[0], is_short[-3:]) == (True, [False] * 3)
+
+
 def test_a_short_beginning_is_generated_again() -> None:
     stopped(pausing(Writer(THOUGHT), 100), 100)
     assert "r.running.jsonl" not in files_in()

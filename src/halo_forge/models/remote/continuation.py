@@ -46,6 +46,9 @@ class Continuation:
         self._trims = False  # whether the chat template drops white space at the end of a prefill
         self._has_warned = False
         self._test_lock = asyncio.Lock()
+        self._preparing = 0  # the stored answers whose continuation still needs short requests
+        self._all_prepared = asyncio.Event()
+        self._all_prepared.set()
 
     async def is_possible(self, prompt: Prompt) -> bool:
         """Whether the server continues the start of its own greedy answer to `prompt` as it did before."""
@@ -84,9 +87,11 @@ class Continuation:
         prompt = replace(request.prompt, written=None)
         budget = self._requester.new_budget()
         if (written := request.prompt.written) is None:
+            await self._all_prepared.wait()
             drafts = await self._requester.answer(request, budget)
         else:
-            draft = await self._continued(prompt, written, budget)
+            prepared = await self._prepared(prompt, written)
+            draft = None if prepared is None else await self._continued(prompt, prepared, budget)
             drafts = [draft or await self._not_continued(prompt, written, budget)]
 
         replies = []
@@ -96,6 +101,28 @@ class Continuation:
                 reply = replace(reply, anomalies=(*(reply.anomalies or ()), Anomaly.REDRAWN))
             replies.append(reply)
         return replies
+
+    async def _prepared(self, prompt: Prompt, written: Reply) -> Reply | None:
+        """A stored answer after the short requests that continuing needs; ``None`` if the server does not continue.
+
+        New answers wait meanwhile. In the server's queue, each short request would otherwise wait for all of them, and
+        the oldest sample would end last.
+        """
+        self._preparing += 1
+        self._all_prepared.clear()
+        try:
+            if not await self.is_possible(prompt):
+                return None
+            await self._opening_of(prompt, written)  # the requester remembers it
+            if not _was_stopped(written) or written.prompt_tokens is not None:
+                return written
+            # A server counts at the end of its stream.
+            counted = await self._requester.ask_once(prompt, self._requester.format.min_token_limit)
+            return replace(written, prompt_tokens=None if counted is None else counted.usage.prompt)
+        finally:
+            self._preparing -= 1
+            if not self._preparing:
+                self._all_prepared.set()
 
     async def _finished(self, prompt: Prompt, draft: Draft, budget: Budget) -> Reply:
         while draft.reply.finish_reason is FinishReason.LENGTH and (draft.may_be_longer or draft.may_continue):
@@ -140,10 +167,6 @@ class Continuation:
         is_thinking = self._ends_in_thinking(said, opening)
         if self._trims:  # the model writes that white space again
             thought, said = (thought, said.rstrip()) if said else (thought.rstrip(), "")
-
-        if _was_stopped(written) and written.prompt_tokens is None:  # a server counts at the end of its stream
-            counted = await requester.ask_once(prompt, requester.format.min_token_limit)
-            written = replace(written, prompt_tokens=None if counted is None else counted.usage.prompt)
 
         start = replace(written, text=said, reasoning=thought)
         prefilled = self._prefilled(replace(prompt, written=start), thought, said, is_thinking=is_thinking)
