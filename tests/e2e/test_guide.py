@@ -1,4 +1,4 @@
-"""The commands of every page in docs/guide, at a small size.
+"""The commands of every page in docs/guide and docs/reference, at a small size.
 
 Each ``sh`` block is run, in the page's order and in one directory: by a real shell, unless it only calls halo-forge
 with plain words. Words after a block's language change that:
@@ -10,6 +10,8 @@ with plain words. Words after a block's language change that:
 - ``needs=MODULE``: the page is skipped without this module, and so runs in ``make test-engines``.
 - ``nightly``: the block is too heavy for every change. It runs at night, with the real built-in model.
 - ``small="OPTIONS"``: the options that make this block small, in place of `SIZES`.
+
+The models ``ollama:NAME``, ``openai:NAME`` and ``http://localhost:PORT/v1`` get a server on loopback.
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ import shlex
 import shutil
 import subprocess
 from collections.abc import Iterator
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -28,15 +31,19 @@ from markdown_it import MarkdownIt
 
 from e2e.conftest import HALO_FORGE, Answer, CommandLine
 from support.histories import commit
+from support.local_ollama import Model, Ollama
 from support.repositories import make_shop
+from support.serving import Server
 
 GUIDE = Path(__file__).parents[2] / "docs/guide"
+REFERENCE = GUIDE.with_name("reference")
 # The most that each size may be, as an option, a key of a suite or a keyword. `decide` needs more than 6 problems.
 SIZES = {"limit": 8, "samples": 2, "max-tokens": 4, "max_completion_length": 4, "max_steps": 1}
 LONGEST_S = 3600  # one page trains a real model at night
 BUILT_IN = "--model smollm2-135m"
 HUB_MODEL = "HuggingFaceTB/SmolLM2-135M-Instruct"
 PLAIN_COMMAND = re.compile(r"halo-forge [\w ./:,=-]+")  # a shell would only split it at the spaces
+LOCAL_SERVER = re.compile(r"http://localhost:\d+/v1")
 
 
 @dataclass(frozen=True)
@@ -49,7 +56,7 @@ class Block:
 
 def blocks_of(page: Path) -> Iterator[Block]:
     for token in MarkdownIt().parse(page.read_text(encoding="utf-8")):
-        if token.type == "fence":
+        if token.type == "fence" and (token.info or page.parent == GUIDE):
             assert token.info, f"{page.name}: a block without a language would not be tested"
             language, *words = shlex.split(token.info)
             marks = {name: value for name, _, value in (word.partition("=") for word in words)}
@@ -59,14 +66,15 @@ def blocks_of(page: Path) -> Iterator[Block]:
 
 def pages() -> Iterator[object]:
     """Each page without its nightly blocks, and at night also with them."""
-    for page in sorted(GUIDE.glob("*.md")):
+    for page in [*sorted(GUIDE.glob("*.md")), *sorted(REFERENCE.glob("*.md"))]:
+        name = page.stem if page.parent == GUIDE else f"reference-{page.stem}"
         blocks = list(blocks_of(page))
         quick = [block for block in blocks if "nightly" not in block.marks]
         if quick:
-            yield pytest.param(quick, id=page.stem, marks=engine_marks(quick))
+            yield pytest.param(quick, id=name, marks=engine_marks(quick))
         if quick != blocks:
             marks = [pytest.mark.nightly, pytest.mark.timeout(LONGEST_S), *engine_marks(blocks)]
-            yield pytest.param(blocks, id=f"{page.stem}-whole", marks=marks)
+            yield pytest.param(blocks, id=f"{name}-whole", marks=marks)
 
 
 def engine_marks(blocks: list[Block]) -> list[pytest.MarkDecorator]:
@@ -104,15 +112,31 @@ def stand_ins(text: str, directory: Path, request: pytest.FixtureRequest) -> Non
         (directory / "env").symlink_to(shop.environment)
 
 
-def run(text: str, halo: CommandLine) -> Answer:
+def start_servers(text: str, servers: ExitStack) -> dict[str, str]:
+    """Start a server for each kind that `text` names, and return the variables that lead to them."""
+    variables = {}
+    if "ollama:" in text:
+        names = set(re.findall(r"ollama:([\w.:/-]+)", text))
+        if "ollama:*" in text:
+            names |= {"first:1b", "second:1b"}
+        ollama = Ollama({name: Model(listed={"digest": name}) for name in sorted(names)})
+        variables["OLLAMA_HOST"] = servers.enter_context(closing(ollama)).url
+    if "openai:" in text or LOCAL_SERVER.search(text):
+        names = set(re.findall(r"(?:openai:|/v1#)([\w./-]+)", text)) or {"tiny"}
+        server = servers.enter_context(closing(Server(models=tuple(sorted(names)))))
+        variables |= {"OPENAI_BASE_URL": server.url, "OPENAI_API_KEY": "sk-manual"}
+    return variables
+
+
+def run(text: str, halo: CommandLine, variables: dict[str, str]) -> Answer:
     """Run a block up to its first failure. Plain commands need no shell, which saves them halo-forge's imports."""
     lines = text.replace("\\\n", "").splitlines()
     if all(map(PLAIN_COMMAND.fullmatch, lines)):
         for line in lines:
-            if (answer := halo(*line.split()[1:], timeout=LONGEST_S)).status != 0:
+            if (answer := halo(*line.split()[1:], env=variables or None, timeout=LONGEST_S)).status != 0:
                 break
         return answer
-    environment = halo.environment({"PATH": f"{HALO_FORGE.parent}{os.pathsep}{os.environ['PATH']}"})
+    environment = halo.environment({**variables, "PATH": f"{HALO_FORGE.parent}{os.pathsep}{os.environ['PATH']}"})
     command = ["/bin/sh", "-ec", text]
     done = subprocess.run(command, cwd=halo.directory, env=environment, capture_output=True, text=True, check=False)
     return Answer(done.returncode, done.stdout, done.stderr)
@@ -121,12 +145,17 @@ def run(text: str, halo: CommandLine) -> Answer:
 @pytest.mark.slow
 @pytest.mark.parametrize("blocks", list(pages()))
 def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, request: pytest.FixtureRequest) -> None:
-    stand_ins("\n".join(map(shrunk, blocks)), halo.directory, request)
+    page = "\n".join(map(shrunk, blocks))
+    stand_ins(page, halo.directory, request)
 
-    for block in blocks:
-        text = shrunk(block)
-        if "file" in block.marks:
-            (halo.directory / block.marks["file"]).write_text(text, encoding="utf-8")
-            continue
-        answer = run(text, halo)
-        assert str(answer.status) in block.marks.get("status", "0").split(","), f"{text}\n{answer.out}{answer.err}"
+    with ExitStack() as servers:
+        variables = start_servers(page, servers)
+        for block in blocks:
+            text = LOCAL_SERVER.sub(variables.get("OPENAI_BASE_URL", ""), shrunk(block))
+            if "file" in block.marks:
+                path = halo.directory / block.marks["file"]
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_text(text, encoding="utf-8")
+                continue
+            answer = run(text, halo, variables)
+            assert str(answer.status) in block.marks.get("status", "0").split(","), f"{text}\n{answer.out}{answer.err}"
