@@ -60,7 +60,7 @@ PARTS: Mapping[str, CachePart] = {
     ),
     "sets": CachePart("downloaded problem sets"),
     "models": CachePart("the built-in model"),
-    "llamacpp": CachePart("llama.cpp's builds for a CPU"),
+    "llamacpp": CachePart("llama.cpp's builds for a CPU, and its converter"),
     "hashes": CachePart("the hashes of large weight files", "the oldest above 2,000"),
     "openvino": CachePart("exported models", "the oldest above 8"),
     "unpacked": CachePart("GGUF models in float32", kept_because="trained adapters need them as their base models"),

@@ -17,6 +17,7 @@ UNMERGED = "adapter unmerged"  # in `ModelInfo.runs_as`, because a merged adapte
 KERNEL_PACKAGES = {"fla": "flash-linear-attention", "causal_conv1d": "causal-conv1d", "mamba_ssm": "mamba-ssm"}
 _4_BIT_FORMATS = (f"{BITSANDBYTES} nf4", f"{BITSANDBYTES} fp4")
 _MODELOPT_FILE = "hf_quant_config.json"  # NVIDIA's older checkpoints name their format only here
+_LARGE_MODEL = 1_000_000_000  # parameters
 _DTYPE_BYTES = {"float32": 4, "float16": 2, "bfloat16": 2}
 
 
@@ -82,6 +83,14 @@ class ModelDescription:
     @property
     def is_bitsandbytes(self) -> bool:
         return self.format is not None and self.format.startswith(BITSANDBYTES)
+
+    @property
+    def gains_from_bfloat16(self) -> bool:
+        """Whether a CPU with instructions for bfloat16 should use them: they are about three times as fast as float32.
+
+        A small model is quick anyway, and weights of another type would be rounded.
+        """
+        return self.dtype == "bfloat16" and self.parameters >= _LARGE_MODEL
 
     @property
     def unpacked_bytes(self) -> int:

@@ -61,8 +61,9 @@ KEEPER = EngineKeeper()
 
 
 def _can_serve(opened: EngineRequest, engine: LocalEngine, wanted: EngineRequest) -> bool:
-    if (engine.info.runs_as or ())[:1] == (f"cuda {wanted.options.get('dtype')}",) and not opened.options:
-        opened = replace(opened, options={"dtype": wanted.options["dtype"]})  # it has chosen that type by itself
+    _device, _, dtype = " ".join((engine.info.runs_as or ())[:1]).partition(" ")
+    if wanted.options.get("dtype") == dtype:  # it may have chosen that type by itself
+        opened = replace(opened, options={**opened.options, "dtype": dtype})
     return wanted.source.engine == engine.info.engine and _fixed_part(wanted) == _fixed_part(opened)
 
 

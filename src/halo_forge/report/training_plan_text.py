@@ -46,9 +46,19 @@ def estimate_rows(training: TrainingPlan) -> Iterator[tuple[str, str]]:
         yield "GPUs", training.gpus
     for label, expected, show, unit in estimates:
         if expected is not None:
-            amount = " to ".join(dict.fromkeys(map(show, (expected.low, expected.high))))
-            yield label, f"about {amount}{unit}, {expected.assumption}"
+            yield label, f"about {_range(expected, show)}{unit}, {expected.assumption}"
     yield from ((WARNING_LABEL, warning) for warning in training.warnings)
+
+
+def first_estimate_line(training: TrainingPlan) -> str:
+    """The time and the memory alone."""
+    time = [] if training.seconds is None else [_range(training.seconds, _duration)]
+    memory = [] if training.memory_bytes is None else [f"{_range(training.memory_bytes, format_bytes)} of memory"]
+    return f"first estimate: about {', and '.join(time + memory)}"
+
+
+def _range(expected: Expected, show: Callable[[int], str]) -> str:
+    return " to ".join(dict.fromkeys(map(show, (expected.low, expected.high))))
 
 
 def _rounded(number: float) -> str:

@@ -42,6 +42,7 @@ MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time a
 _NOTABLE_REDRAWN_SHARE = 0.02  # fewer move a score by less than two points
 _ONLY_COMPILED = Caveat("only_compiled", "there are no tests, so answers were only compiled")
 _NEARLY_ALL = 0.7  # of the programs. Some answers print their own examples
+_MANY_EPISODES = 0.2  # as a share of all
 _MAX_LISTED = 3  # a message lists at most this many problems, modules or languages
 _COMMON_PACKAGES = frozenset(
     """PIL bs4 cv2 dateutil django flask lxml matplotlib more_itertools mpmath networkx nltk numpy openpyxl pandas
@@ -494,6 +495,18 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
             yield Caveat(f"agent_{ending}", what, advice, samples=failed)
 
 
+def _no_commands(run: _JudgedRun) -> Iterator[Caveat]:
+    """Such a model may have written the right code into its reply, where nothing judges it."""
+    affected, agent = run.symptoms.no_commands, run.result.agent
+    if agent is None or affected.samples < max(1, _MANY_EPISODES * agent.episodes):
+        return
+    what = f"{affected.samples} of {pluralise(agent.episodes, 'episode')} ran no command, so they changed no file"
+    advice = "read the replies in the report"
+    if run.record.agent.program is None and run.record.has_sampling_options:
+        advice += f", and try --agent-format {'tools' if run.record.agent.format == AgentFormat.TEXT else 'text'}"
+    yield _on_samples("agent_no_commands", affected, what, advice)
+
+
 def _context_advice(run: _JudgedRun) -> str:
     if Ending.CONTEXT_FULL in run.symptoms.final_endings:
         return "a longer context needs a new --output"
@@ -678,6 +691,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _answer_faults,
     _cut_off,
     _episodes_cut_short,
+    _no_commands,
     _identical_samples,
     _other_language,
     _unknown_language,

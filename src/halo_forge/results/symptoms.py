@@ -91,6 +91,8 @@ class Symptoms:
     only_reasoning_in_full_context: int = 0
     """further such samples, which the context or a server's cap has cut"""
     final_endings: set[Ending | None] = field(default_factory=set)  # of episodes that no higher limit can continue
+    no_commands: Affected = field(default_factory=Affected)
+    """failed episodes that the model ended without any call"""
     cut: Counter[str] = field(default_factory=Counter)
     """samples that might have passed with more tokens, by their problem"""
     may_have_cut_thinking: bool = False  # whether the token limit may have ended any sample of `only_reasoning`
@@ -200,6 +202,8 @@ class Symptoms:
             self.prompt_too_long.add(sample)
         elif sample.finish_reason is FinishReason.FILTERED:
             self.filtered.add(sample)
+        elif sample.episode is not None and _ended_without_calls(sample.episode):
+            self.no_commands.add(sample)
         elif may_need_package and (match := _MISSING_MODULE.search(_NEW_TRACEBACK.split(verdict.detail)[-1])):
             self.missing_modules[match[1] or match[2]].add(sample)
         elif sample.is_cut_before_limit:  # it is among the `anomalies`, and a higher token limit would not help
@@ -223,6 +227,10 @@ class Symptoms:
 
 def _has_printed_nothing(verdict: Verdict) -> bool:
     return bool(_FORMER_NO_OUTPUT.search(verdict.detail)) if verdict.stdout is None else not verdict.stdout.strip()
+
+
+def _ended_without_calls(episode: Episode) -> bool:
+    return episode.ending is Ending.FINISHED and not any(step.calls for step in episode.steps)
 
 
 def _has_crashed(problem: Problem, verdict: Verdict) -> bool:

@@ -71,9 +71,9 @@ class ModelRecord(Section):
 
     @property
     def dtype_option(self) -> dict[str, str]:
-        """The option that keeps the data type on a GPU. For transformers, that depends on the release and the card."""
+        """The option that keeps the data type. For transformers, that depends on the release and the hardware."""
         device, _, dtype = " ".join((self.runs_as or self.settings_in_version)[:1]).partition(" ")
-        return {"dtype": dtype} if (self.engine, device) == ("transformers", "cuda") else {}
+        return {"dtype": dtype} if self.engine == "transformers" and device in ("cpu", "cuda") else {}
 
     def with_findings(self, other: ModelRecord) -> Self:
         """This model, with what another session or shard has found out about it."""

@@ -11,7 +11,7 @@ import tempfile
 import timeit
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.text import format_bytes
@@ -24,15 +24,18 @@ from halo_forge.models.layout import EngineChoice, Machine
 from halo_forge.models.packages import not_installed
 from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import ModelSource
+from halo_forge.report.training_plan_text import first_estimate_line
 from halo_forge.training.enums import KeepMerged
-from halo_forge.training.job import Speeds, TrainFigures, TrainSettings
+from halo_forge.training.job import SAMPLES_AT_ONCE, Speeds, TrainFigures, TrainSettings
 from halo_forge.training.machine_plan import Choices, MachinePlan, plan_machine
 from halo_forge.training.memory import Device
 from halo_forge.training.micro_batches import peak_tokens
 from halo_forge.training.resources import DiskNeeds
+from halo_forge.types.events import Note
 from halo_forge.types.plan import Expected, PlannedTraining, TrainingPlan
 
 _START_S = 30.0  # to load, check and save a model, if no trial has measured that
+_CHECKED_EXAMPLES = 6  # the check of a trained model reads about as many tokens as this many long examples have
 _PRODUCT_SHARE = 0.5  # of a model's time, in matrix products
 _SLOWEST = 1.5  # the upper bound allows for gradient checkpointing and padding
 
@@ -45,6 +48,7 @@ class Work:
         long_example: the tokens of an example for which the memory is planned.
         trained, generated: tokens; ``None`` if they can't be estimated, or if nothing is generated.
         samplings, prompt_tokens: the number of phases that sample the model, and the tokens that it reads in them.
+        answer_tokens: those of one answer.
         not_timed: the work that the duration leaves out, in words.
         gpus, engine: the user's ``--gpus``, and what samples the model on torch's GPUs, if anything.
     """
@@ -58,6 +62,7 @@ class Work:
     generated: Expected | None = None
     samplings: int = 0
     prompt_tokens: float = 0
+    answer_tokens: Expected | None = None
     not_timed: str = ""
     gpus: GpuChoice = None
     engine: EngineChoice | None = None
@@ -89,6 +94,7 @@ def estimate(work: Work, shape: ModelDescription, machine: Machine, trial: Train
     tokens = peak_tokens(length, settings.at_once)
     precision = f"{device.dtype}, with weights in 4 bits" if settings.load_in_4bit else device.dtype
     least, expected = memory.needed(tokens, checkpointing=True, length=length), memory.expected(tokens, length)
+    peak = memory.peak_on_cpu(expected) if device.kind == "cpu" else expected
     examples = f"for examples of {length:,} tokens in {precision}; {device.title} has {format_bytes(device.memory)}"
     if work.processes > 1:
         examples = (
@@ -107,12 +113,19 @@ def estimate(work: Work, shape: ModelDescription, machine: Machine, trial: Train
         generated_tokens=work.generated,
         trained_tokens=work.trained,
         seconds=_duration(work, plan, trial),
-        memory_bytes=Expected(expected, expected, examples + saving),
+        memory_bytes=Expected(peak, peak, examples + saving),
         disk_bytes=Expected(disk, disk, f"for {pluralise(work.disk.trainings, 'trained model')}{option}"),
         warnings=(*plan.obstacles, *plan.warnings, *_kernel_warnings(shape, device), *_idle_cards(work, plan, machine)),
         main_memory_bytes=Expected(plan.main_memory, plan.main_memory, main_memory) if machine.cards else None,
         gpus=_use_of_gpus(plan, machine) if machine.cards else None,
     )
+
+
+def first_estimate(work: Work, shape: ModelDescription, machine: Machine) -> Note:
+    """The time and the memory before the trial, which takes minutes for a large model on a CPU."""
+    # Timing a GPU here would leave a part of its memory with this process.
+    plan = estimate(replace(work, trained=None) if machine.cards else work, shape, machine)
+    return Note(first_estimate_line(plan))
 
 
 def _use_of_gpus(plan: MachinePlan, machine: Machine) -> str:
@@ -147,25 +160,39 @@ def _duration(work: Work, plan: MachinePlan, trial: TrainFigures | None) -> Expe
     engines = min(work.samplings, 1 + len(work.trainings))
     fixed_s = (_START_S if trial is None else trial.seconds) * (len(work.trainings) + engines / 2)
     fixed_s += work.prompt_tokens / (2 * speeds.training * replicas)
+    fixed_s += len(work.trainings) * _CHECKED_EXAMPLES * work.long_example / (2 * speeds.training)
 
     # More ranks help only while they save passes, and one pass takes several short examples.
     at_once = peak_tokens(work.long_example, work.settings.at_once) // work.long_example
     passes = math.ceil(plan.batch / at_once)
     training = speeds.training * passes / math.ceil(passes / plan.ranks)
-    generated = work.generated or Expected(0, 0, "")
-    low = generated.low / speeds.generating + work.trained.low / training
-    high = attention * (generated.high / speeds.generating + _SLOWEST * work.trained.high / training)
+    sampling_low, sampling_high = _sampling_seconds(work, speeds)
+    low = sampling_low + work.trained.low / training
+    high = attention * (sampling_high + _SLOWEST * work.trained.high / training)
 
-    sampling = f" and {speeds.generating:,.0f} in sampling" if work.generated else ""
+    sampling = f" and {work.generated.high / sampling_high:,.0f} in sampling" if work.generated else ""
     source = f"a matrix product on {device.title}" if trial is None else "the trial"
     without = f", without {work.not_timed}" if work.not_timed else ""
     assumption = f"at {training:,.0f} tokens/s in training{sampling} (from {source}){without}"
     return Expected(round(fixed_s + low), round(fixed_s + high), assumption)
 
 
+def _sampling_seconds(work: Work, speeds: Speeds) -> tuple[float, float]:
+    """The range of the time for generating. Each phase ends with its longest answers, beside which few others run."""
+    if work.generated is None:
+        return 0, 0
+    low, high = work.generated.low / speeds.generating, work.generated.high / speeds.generating
+    if work.answer_tokens is None or speeds.last_answer is None:
+        return low, high
+    one_token_s = work.samplings / speeds.last_answer
+    return max(low, work.answer_tokens.low * one_token_s), high + work.answer_tokens.high * one_token_s
+
+
 def _product_speeds(shape: ModelDescription, device: Device) -> Speeds | None:
-    """Time one matrix, and scale that to the model. A real run must not: this process would keep a GPU's memory."""
+    """Time one matrix, and scale that to the model."""
     import torch
+
+    from halo_forge.models.transformers.slots import ROWS
 
     width, training_rows = (2048, 128) if device.kind == "cpu" else (8192, 1024)
 
@@ -175,6 +202,10 @@ def _product_speeds(shape: ModelDescription, device: Device) -> Speeds | None:
         return _PRODUCT_SHARE * rows / seconds * width**2 / shape.parameters
 
     try:
-        return Speeds(training=tokens_per_second(training_rows) / 2, generating=tokens_per_second(32))
+        return Speeds(
+            training=tokens_per_second(training_rows) / 2,
+            generating=tokens_per_second(SAMPLES_AT_ONCE),
+            last_answer=tokens_per_second(ROWS) / ROWS,
+        )
     except RuntimeError:  # another program has filled the GPU
         return None

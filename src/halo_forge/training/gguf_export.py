@@ -38,7 +38,7 @@ class Exporter:
         return cls(weights, source, LlamaCppTools(folder, cancel))
 
     def check(self, base: Path) -> None:
-        """Raise `ModelError` if the architecture of `base` needs llama.cpp's converter, and that is missing."""
+        """Raise `ModelError` if the architecture of `base` needs llama.cpp's converter, and that can't run."""
         from halo_forge.models.gguf_export.convert import check_writer
 
         check_writer(resolve(base), self.tools)

@@ -195,11 +195,15 @@ class TrainingStep:
     accuracy: float | None = None
 
 
+SAMPLES_AT_ONCE = 32  # at which `Speeds.generating` is measured
+
+
 class Speeds(NamedTuple):
     """Tokens per second."""
 
     training: float
-    generating: float
+    generating: float  # with many samples at once
+    last_answer: float | None = None  # of one sample, when few others are left
 
 
 @dataclass(frozen=True, slots=True)

@@ -117,11 +117,19 @@ class TrainingMemory:
         return max(weights, shape.stored_bytes) if shape.stored_bytes < shape.unpacked_bytes else weights
 
     @property
+    def is_checked_in_float32(self) -> bool:
+        """Whether the whole trained model is compared with its merged weights in float32, and not just each layer."""
+        shape, device = self.shape, self.device
+        if (device.kind, device.dtype) == ("cpu", "bfloat16") and shape.gains_from_bfloat16:
+            return False  # that would take more time and memory than a short training
+        return MERGING_MEMORY * 4 * shape.parameters <= device.memory
+
+    @property
     def merges_in_files(self) -> bool:
         """Whether the model is merged on the CPU as it is stored, which takes its size in temporary files."""
         shape, device = self.shape, self.device
         if device.kind == "cpu":
-            return shape.dtype == "float32" or MERGING_MEMORY * 4 * shape.parameters > device.memory
+            return shape.dtype == "float32" or not self.is_checked_in_float32
         return (self.settings.load_in_4bit or self.shards > 1) and MERGING_MEMORY * shape.unpacked_bytes > device.memory
 
     @property
@@ -157,6 +165,16 @@ class TrainingMemory:
         loaded, fast = (self.needed(count, checkpointing=False, length=length) for count in (0, tokens))
         is_short = fast - loaded > USABLE_MEMORY_SHARE * (self.device.memory - loaded)
         return self.needed(tokens, checkpointing=is_short or self.shards > 1, length=length)
+
+    def peak_on_cpu(self, training: int) -> int:
+        """The whole command's peak: its own process, and the `training` or else the check and the merge.
+
+        Those hold the base model's mapped files beside a copy. If memory is short, the kernel drops mapped pages.
+        """
+        shape = self.shape
+        copy = 4 * shape.parameters if self.is_checked_in_float32 else shape.unpacked_bytes
+        checking = _LIBRARY_BYTES + shape.unpacked_bytes + copy + self._merging_bytes
+        return max(training, int(min(_LIBRARY_BYTES + max(training, checking), self.device.memory)))
 
     def longest_example(self) -> int:
         """The tokens of the longest example that fits; 0 if none does."""

@@ -43,7 +43,7 @@ from halo_forge.store.ownership import Output, check_movable, declare, set_aside
 from halo_forge.training import done_marker
 from halo_forge.training.checkpoints import CHECKPOINTS
 from halo_forge.training.conversations import Encoded, remark_lines
-from halo_forge.training.estimates import Work, described, estimate, unknown_note
+from halo_forge.training.estimates import Work, described, estimate, first_estimate, unknown_note
 from halo_forge.training.examples import IGNORED, Example, context_length, from_teacher, load_tokenizer, write_examples
 from halo_forge.training.gguf_export import Exporter, gguf_file
 from halo_forge.training.held_out import without_own_tests
@@ -208,6 +208,7 @@ def _train(
     examples, work = data.examples, _checked_work(spec, base, shape, data.examples)
 
     trainer = Trainer(work.processes, cancel, listener, spec.hardware_metrics, lambda: tokenizer, gguf_file(source))
+    listener(first_estimate(work, shape, this_machine()))
     trial = try_training(trainer, base, work.settings, exporter, paths.root, work.disk)
     listener(Planned(DryRun((), (), training=estimate(work, shape, this_machine(), trial))))
 

@@ -131,6 +131,7 @@ CAVEAT_KINDS = {
     "agent_cost_limit": _WARNING,
     "agent_crashed": _WARNING,
     "agent_hung": _WARNING,
+    "agent_no_commands": _WARNING,
     # Later tries. Other kinds concern them with the ending `LATER`.
     "full_feedback": CaveatKind(Severity.WARNING, is_about_later_tries=True),
     "conversation_too_long": CaveatKind(Severity.WARNING, is_about_later_tries=True),

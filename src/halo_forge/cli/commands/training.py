@@ -76,8 +76,8 @@ class TrainingOptions(Options):
         str | None,
         options.path_option(
             metavar="DIR",
-            help="A clone of llama.cpp, if --export needs its converter.",
-            show_default="its script on the PATH",
+            help="A clone of llama.cpp, whose converter --export then uses.",
+            show_default="its script on the PATH, or else a download",
         ),
     ] = None
 

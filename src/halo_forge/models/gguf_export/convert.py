@@ -16,7 +16,7 @@ from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import LEARNED_FILE, MODEL_FILE, Checkpoint, short_name, weight_bytes, weight_files
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
-from halo_forge.models.gguf_export.tools import CONVERTER, NO_PREDICTION_LAYERS, LlamaCppTools, clone_advice
+from halo_forge.models.gguf_export.tools import CONVERTER, CONVERTER_PACKAGES, NO_PREDICTION_LAYERS, LlamaCppTools
 from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, has_own_output_layer, why_unsupported
 from halo_forge.models.llamacpp.build import ServerPlan
 from halo_forge.models.llamacpp.library import LoadedModel
@@ -58,6 +58,8 @@ def write_gguf(
     file_type = _LOSSLESS.get(dtype, "f32") if quantizes else quantization.lower()
     with files.store_errors(target), files.scratch_folder(target.parent, ".export-") as temp_dir:
         _check_disk_space(target.parent, max(weight_bytes(weights.base), model.unpacked_bytes) * copies)
+        if why_unsupported(config) is not None:
+            tools.converter()  # its download may fail, and merging takes minutes
         directory, file = weights.base, temp_dir / "converted.gguf"
         if not is_merged:
             stage("merging the weights")
@@ -65,12 +67,12 @@ def write_gguf(
         stage(f"converting to {file_type}")
         try:
             export_gguf(directory, file, file_type, tokenizer_from)
-        except NeedsConverter as error:
+        except NeedsConverter:
             options = [*_style_options(directory, temp_dir), *_mtp_options(directory, config)]
             source = _for_converter(directory, temp_dir / "links")
-            tools.convert(source, file, file_type, f"{weights.path}: {error}", options)
+            tools.convert(source, file, file_type, options)
             _check_output_layer(directory, file, weights.path)
-            _check_loads(file, weights.path)
+            _check_loads(file, weights.path, tools)
         if quantizes:
             stage(f"quantising to {quantization}")
             converted, file = file, temp_dir / "quantized.gguf"
@@ -80,11 +82,11 @@ def write_gguf(
 
 
 def check_writer(weights: Checkpoint, tools: LlamaCppTools) -> None:
-    """Raise `ModelError` if the model's architecture needs llama.cpp's converter, and it cannot be found."""
+    """Raise `ModelError` if the model's architecture needs the bundled converter, and that lacks a package."""
     from halo_forge.models.transformers.describe import read_config
 
-    if (reason := why_unsupported(read_config(weights))) is not None:
-        tools.converter(f"{weights.path}: {reason}")
+    if why_unsupported(read_config(weights)) is not None and not tools.has_own_converter:
+        tools.require(CONVERTER_PACKAGES)
 
 
 def _style_options(directory: Path, folder: Path) -> list[str]:
@@ -139,12 +141,13 @@ def _for_converter(directory: Path, folder: Path) -> Path:
     return linked
 
 
-def _check_loads(file: Path, model: Path) -> None:
+def _check_loads(file: Path, model: Path, tools: LlamaCppTools) -> None:
     try:
         LoadedModel(ServerPlan(file)).close()
     except ModelError as error:
         reason = str(error).replace(str(file), f"the file that {CONVERTER} made of {model}")
-        raise ModelError(f"{reason}; if that converter is of another version, {clone_advice()}") from error
+        advice = "; without --llama-cpp, and with no converter on the PATH, one of the right version is used"
+        raise ModelError(reason + (advice if tools.has_own_converter else "")) from error
 
 
 def _check_output_layer(directory: Path, file: Path, model: Path) -> None:

@@ -68,7 +68,7 @@ from halo_forge.models.llamacpp.build import Build, RunningModel, ServerPlan, us
 from halo_forge.models.llamacpp.long_context import room_for_context, with_long_context
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompt_cache import CachedPrefix, PromptCache, Snapshot
-from halo_forge.models.llamacpp.prompts import GgufPrompts
+from halo_forge.models.llamacpp.prompts import GgufPrompts, tool_advice
 from halo_forge.models.llamacpp.segments import FIRST_TOKENS, Segments
 from halo_forge.models.llamacpp.sizing import CacheSizer, longest_context
 from halo_forge.models.llamacpp.stream import Stream
@@ -83,7 +83,6 @@ _SAMPLES_PER_REQUEST = 4  # without the prompt cache, this many samples share on
 _INVARIANT_TYPES = {2, 3, 6, 7, 8}  # Q4_0, Q4_1, Q5_0, Q5_1 and Q8_0, whose sums were measured to ignore the batch
 # Q4_0, Q4_K, IQ4_NL and MXFP4, which a CPU copies into another layout. A mapped file would stay in memory beside that.
 _REPACKED_TYPES = {2, 12, 20, 39}
-_TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
 _TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "object", "properties": {}})
 
 
@@ -152,7 +151,8 @@ class LlamaCppEngine:
         self._plan = self._sizer.first
         self._expected_samples: int | None = None
         self._has_warned_of_memory = False
-        self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True, closes_thinking=True)
+        advice = tool_advice(self._template)
+        self.capabilities = Capabilities(self._slots, self._context, advice, polls=True, closes_thinking=True)
 
         self._model: RunningModel | None = None
         self._cache: PromptCache | None = None  # unused for conversations, because each keeps its own slot

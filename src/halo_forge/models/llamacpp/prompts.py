@@ -7,6 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge.errors import TemplateRefused
+from halo_forge.host import shell_quote
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.chat_template import FIXED_DATE, QUESTION, TODAY, prints_date, thinking_in_effect
 from halo_forge.models.gguf import GGUFHeader
@@ -14,6 +15,17 @@ from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, choose, gguf_evidence, gguf_template
 from halo_forge.types import PromptStyle
+
+CHATML_TOOLS = Path(__file__).with_name("chatml_tools.jinja")
+
+
+def tool_advice(template: str) -> str:
+    """What to do if llama.cpp finds no tool calls in the replies of a model with this chat template."""
+    asks_for_tagged_calls = "<|im_start|>" in template and "<tool_call>" in template
+    if asks_for_tagged_calls and "tool_calls" not in template:
+        option = shell_quote(f"chat_template={CHATML_TOOLS}")
+        return f"its chat template never prints a call, so llama.cpp can't parse one; add --engine-option {option}"
+    return "give it a chat template that handles tools with --engine-option chat_template=FILE"
 
 
 class GgufPrompts:

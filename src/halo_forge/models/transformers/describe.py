@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import copy
 import inspect
+import logging
 import sys
 from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
@@ -44,6 +45,10 @@ _STATE_SHAPES = (  # the keys that give the shape of a recurrent state in Qwen3.
 
 
 def as_model_error(directory: Path) -> AbstractContextManager[None]:
+    """The context of every call that reads a model's files. It also silences the libraries from then on."""
+    transformers.logging.set_verbosity_error()  # the warnings that matter are checked and raised as errors
+    transformers.logging.disable_progress_bar()
+    logging.getLogger(BITSANDBYTES).setLevel(logging.ERROR)  # it warns on every forward pass
     return library_errors(f"{directory} cannot be loaded by transformers {transformers.__version__}")
 
 

@@ -26,7 +26,7 @@ import transformers
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings, common_prefix_len
-from halo_forge.models.description import UNMERGED
+from halo_forge.models.description import UNMERGED, ModelDescription
 from halo_forge.models.directories import resolve
 from halo_forge.models.generation_loop import DecoderEngine
 from halo_forge.models.layout import gpu_dtype
@@ -38,6 +38,7 @@ from halo_forge.models.transformers.load import (
     as_sampled,
     choose_device,
     cpu_dtype,
+    has_fast_bfloat16,
     load,
     placement_on,
     read_prompt_tokenizer,
@@ -85,10 +86,7 @@ class TransformersEngine(DecoderEngine):
         sampled = as_sampled(weights, describe(weights), device, merges=adapter == "merged")
         is_packed = sampled.format is not None
         self.description = sampled
-        if dtype is None:
-            dtype = (
-                cpu_dtype(sampled) if device == "cpu" else gpu_dtype(sampled, this_machine().cards[0], "transformers")
-            )
+        dtype = dtype or _default_dtype(sampled, device)
 
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         version = f"{transformers.__version__}, torch {torch.__version__}"
@@ -106,6 +104,12 @@ class TransformersEngine(DecoderEngine):
             return _TorchDecoder(model, max_length, slots)
 
         super().__init__(info, tokenizer, sampled.context, load_decoder)
+
+
+def _default_dtype(model: ModelDescription, device: str) -> str:
+    if device != "cpu":
+        return gpu_dtype(model, this_machine().cards[0], "transformers")
+    return "bfloat16" if model.gains_from_bfloat16 and has_fast_bfloat16(device) else cpu_dtype(model)
 
 
 @dataclass(slots=True)

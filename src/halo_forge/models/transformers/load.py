@@ -134,12 +134,6 @@ def usable_memory(device: str) -> int:
     return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
 
 
-def _silence_libraries() -> None:
-    transformers.logging.set_verbosity_error()  # the warnings that matter are checked and raised as errors
-    transformers.logging.disable_progress_bar()
-    logging.getLogger(BITSANDBYTES).setLevel(logging.ERROR)  # it warns on every forward pass
-
-
 def as_sampled(weights: Checkpoint, model: ModelDescription, device: str, *, merges: bool = False) -> ModelDescription:
     """The model as the engine ``transformers`` holds it. Raises `ModelError` if that engine can't load its format.
 
@@ -150,7 +144,6 @@ def as_sampled(weights: Checkpoint, model: ModelDescription, device: str, *, mer
     if weights.adapters and not model.can_unpack:
         raise ModelError(f"engine transformers can't apply an adapter to {model.format} weights; try --engine vllm")
 
-    _silence_libraries()
     is_packed = stays_packed(weights, model.format, device)
     if weights.adapters:
         is_packed &= model.is_bitsandbytes and not merges and adapters.can_stay_unmerged(weights.adapters)
@@ -174,7 +167,6 @@ def load(
     `keep_quantized`, quantised weights stay packed, and their adapter stays on top; `as_sampled` says if that works.
     With `in_4_bits`, the linear layers are in 4 bits, as in QLoRA.
     """
-    _silence_libraries()
     described, config, target_dtype = describe(weights), read_config(weights), getattr(torch, dtype)
     if in_4_bits:
         check_4_bits(described)

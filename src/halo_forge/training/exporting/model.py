@@ -23,8 +23,8 @@ from halo_forge.models.gguf import read_header, sha256_of
 from halo_forge.models.gguf_export.compare import PromptComparison, compare_prompts
 from halo_forge.models.gguf_export.convert import check_writer, needs_quantizer, write_gguf
 from halo_forge.models.gguf_export.modelfile import go_template, modelfile
-from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.gpu_advice import require_training_packages
+from halo_forge.models.gguf_export.tools import CONVERTER_PACKAGES, LlamaCppTools
+from halo_forge.models.packages import not_installed
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
@@ -55,6 +55,7 @@ from halo_forge.version import PROMPT_REVISION
 DEFAULT_QUANTIZATION = "Q4_K_M"
 _START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
 _RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
+_PACKAGES = ("torch", "transformers", "peft")
 _MAX_OLLAMA_NAME = 80
 _FILES = "files"  # the record's key for the names of the converted files
 _TEMPLATES = "templates_sha256"  # and for the hashes of the named chat templates
@@ -128,7 +129,9 @@ def export_model(
         folder = Path("models", f"{name}-gguf")
     gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)  # --gguf names an existing file
     needs_conversion = spec.gguf is None and (spec.fresh or not _is_complete(gguf))
-    if needs_conversion and needs_quantizer(quantization, imatrix):
+    quantizes = needs_conversion and needs_quantizer(quantization, imatrix)
+    _require_programs(tools, quantizes=quantizes)
+    if quantizes:
         tools.check_type(quantization)
     if check is not None and (needs_conversion or spec.fresh):  # find a wrong --verifier or --python before any write
         options = check.settings.run_settings() | {"output": folder / _CHECK / f"{name}.json", "fresh": True}
@@ -184,8 +187,13 @@ def _find_source(spec: ModelExportSpec) -> ModelSource:
         raise UserError(f"--llama-cpp {spec.llama_cpp} is not a directory; give a clone or a release of llama.cpp")
     if str(spec.output).endswith(".gguf"):
         raise UserError(f"--output {spec.output}: the export is a GGUF file and a Modelfile; name a folder for them")
-    require_training_packages(("torch", "transformers", "peft"), "exporting a model needs")
     return source
+
+
+def _require_programs(tools: LlamaCppTools, *, quantizes: bool) -> None:
+    """Only the model's configuration shows whether the converter is needed. If anything is missing, assume so."""
+    if not_installed(_PACKAGES) or (quantizes and not tools.has_quantizer):
+        tools.require((*_PACKAGES, *CONVERTER_PACKAGES), quantizer=quantizes)
 
 
 def _is_complete(gguf: Path) -> bool:

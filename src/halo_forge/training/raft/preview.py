@@ -35,7 +35,7 @@ from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.training import defaults
 from halo_forge.training.done_marker import is_complete
 from halo_forge.training.enums import KeepMerged
-from halo_forge.training.estimates import described, estimate, unknown_note
+from halo_forge.training.estimates import Work, described, estimate, first_estimate, unknown_note
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.further_tests import further_tests, why_not_greedy
 from halo_forge.training.gguf_export import Exporter, gguf_file
@@ -340,8 +340,17 @@ def preflight(setup: Setup, trainer: Trainer) -> DryRun:
         setup.check_steps()
         shape = describe_base(plan.base, in_4_bits=plan.training.load_in_4bit)
 
+    work = _expected_work(setup, planned, tokenizer, shape, disk)
+    trainer.listener(first_estimate(work, shape, this_machine()))
     trial = try_training(trainer, plan.base, plan.training, setup.exporter, setup.paths.root, disk)
     return _with_estimates(setup, planned, tokenizer, shape, disk, trial)
+
+
+def _expected_work(
+    setup: Setup, planned: DryRun, tokenizer: PromptTokenizer, shape: ModelDescription, disk: DiskNeeds
+) -> Work:
+    thinks = tokenizer.thinking_marks is not None
+    return expected_work(setup.plan, setup.parts.train, planned, disk, shape.context, thinks=thinks)
 
 
 def _with_estimates(
@@ -352,8 +361,7 @@ def _with_estimates(
     disk: DiskNeeds,
     trial: TrainFigures | None = None,
 ) -> DryRun:
-    thinks, teacher = tokenizer.thinking_marks is not None, setup.unpaid_teacher
-    work = expected_work(setup.plan, setup.parts.train, planned, disk, shape.context, thinks=thinks)
+    work, teacher = _expected_work(setup, planned, tokenizer, shape, disk), setup.unpaid_teacher
     notes = () if teacher is None else tuple(teacher_notes(tokenizer, teacher))
     training = estimate(work, shape, this_machine(), trial)
     if (bound := work.settings.max_length) is not None and bound < work.long_example:

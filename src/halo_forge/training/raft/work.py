@@ -31,6 +31,7 @@ from halo_forge.verifiers import feedback
 
 TEACHER_PHASE = "cycle 1: the teacher's samples"
 _USED_SHARES = (0.2, 0.8)  # of `_usual_answer`, and of the samples that selection may keep, in a short and a long run
+_PROMPT_READS = 2  # for its first sample, and for all the others
 _USUAL_THINKING = 3072  # tokens; about the median of current models on single functions
 
 
@@ -79,7 +80,8 @@ def expected_work(
         work,
         generated=Expected(samples * short, samples * long, answers) if samples else None,
         trained=Expected(trained(few), trained(many), f"if {few:.0%} to {many:.0%} of the examples are found"),
-        prompt_tokens=sum(run.problems for run in runs) * prompt,
+        prompt_tokens=sum(min(run.samples - run.generated, _PROMPT_READS * run.problems) for run in runs) * prompt,
+        answer_tokens=Expected(short, long, answers),
         not_timed="judging" if plan.teacher is None else "judging and the teacher",
     )
 

@@ -1,8 +1,8 @@
 """Trains a LoRA adapter (PEFT) on a base model with TRL's SFTTrainer, on already tokenized examples.
 
 The adapter is then merged in float32. Each layer is compared with base plus adapter before it is rounded to the base's
-original data type, and so is the whole model if it fits into memory in float32. An interrupted training resumes from
-its last checkpoint, and ends with the same weights.
+original data type, and so is the whole model if `TrainingMemory.is_checked_in_float32`. An interrupted training resumes
+from its last checkpoint, and ends with the same weights.
 
 Limits: CUDA and ROCm have not been tested. A step is only reproducible on the same machine with the same number of
 threads: the seed is fixed, but torch's order of additions is not controlled.
@@ -332,14 +332,15 @@ class LoraTrainer:
         )
 
     def _reload_model(self) -> Any:
-        """Base and adapter, reloaded as others will load them: in float32 if that fits, or else as they are stored."""
+        """Base and adapter, reloaded as others will load them: in float32, or else as they are stored."""
         size = MERGING_MEMORY * self.model.num_parameters()
         del self.model
         gc.collect()  # the trainer's reference cycles keep the model and the optimiser state alive
         if self.device != "cpu":
             torch.cuda.empty_cache()
         free = self._free_memory()
-        dtype = "float32" if size * torch.float32.itemsize <= free else self._description.dtype
+        memory = TrainingMemory(self._description, Device(self.device, self._dtype, free), self.settings)
+        dtype = "float32" if memory.is_checked_in_float32 else self._description.dtype
         has_grown = dtype == "float32" or self.settings.load_in_4bit or self._is_sharded
         is_too_large = has_grown and size * getattr(torch, dtype).itemsize > free
         device = "cpu" if is_too_large else self.device  # where its files are only mapped

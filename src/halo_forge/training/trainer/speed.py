@@ -7,26 +7,26 @@ from typing import Any
 
 import torch
 
-from halo_forge.training.job import Speeds
+from halo_forge.models.transformers.slots import ROWS
+from halo_forge.training.job import SAMPLES_AT_ONCE, Speeds
 
 # A GPU needs far more tokens at once to reach its speed, and has the time for them.
 _TOKENS_ON_CPU, _TOKENS_ON_GPU = 128, 1024
 _SEQUENCE_LENGTH = 64
-_SAMPLES_AT_ONCE = 32
 
 
 def measure_speeds(model: Any) -> Speeds | None:
-    """Time one training pass, and one step of generation. ``None`` if they do not fit into the GPU's memory."""
+    """Time one training pass, and two steps of generation. ``None`` if they do not fit into the GPU's memory."""
     tokens = _TOKENS_ON_CPU if model.device.type == "cpu" else _TOKENS_ON_GPU
     try:
         with torch.no_grad():
-            generating_s = _seconds(model, _SAMPLES_AT_ONCE, 1)
+            generating_s, few_s = _seconds(model, SAMPLES_AT_ONCE, 1), _seconds(model, ROWS, 1)
         training_s = _seconds(model, tokens // _SEQUENCE_LENGTH, _SEQUENCE_LENGTH)
     except torch.OutOfMemoryError:
         return None
     finally:
         model.zero_grad()
-    return Speeds(training=tokens / training_s, generating=_SAMPLES_AT_ONCE / generating_s)
+    return Speeds(training=tokens / training_s, generating=SAMPLES_AT_ONCE / generating_s, last_answer=1 / few_s)
 
 
 def _seconds(model: Any, sequences: int, length: int) -> float:
