@@ -130,13 +130,10 @@ def test_a_family_goes_the_whole_way(name: str, model_directory: Path, tmp_path:
     for model in (merged, tmp_path / ADAPTER):
         assert has_learned(answer_of(model, "transformers"))
 
-    if row["GGUF writer"] == "converter":
-        with pytest.raises(ModelError, match=r"convert_hf_to_gguf.py; run: git clone --depth 1 --branch b\d+ "):
-            check_writer(Checkpoint(base), LlamaCppTools(None, NEVER))
-    folder = llama_cpp_folder() if row["GGUF writer"] == "converter" else None
+    assert (why_unsupported(read_config(Checkpoint(base))) is not None) == (row["GGUF writer"] == "converter")
     file = tmp_path / "trained.gguf"
     record_style(merged, PromptStyle.CHAT)
-    write_gguf(Checkpoint(merged), file, "F32", None, LlamaCppTools(folder, NEVER), lambda stage: None)
+    write_gguf(Checkpoint(merged), file, "F32", None, LlamaCppTools(None, NEVER), lambda stage: None)
     header = read_header(file)
     assert header.layers - 1 == 4  # without a layer for multi-token prediction, which the weights lack
     assert choice_from_metadata(header.values).style is PromptStyle.CHAT

@@ -151,6 +151,20 @@ def test_a_log_with_partial_credit_shows_inspects_score_first() -> None:
     assert "75.0% in Inspect, with partial credit, and 50.0%" in tabulate([hf.load_result(log.location)]).headline
 
 
+def test_logs_with_other_limits_are_not_compared() -> None:
+    task = inspect_ai.Task(
+        [Sample("-", metadata={"tests": "assert x"})],
+        solver=replies(lambda _: "x = 1"),
+        scorer=verdict(language="python"),
+    )
+    options = ({}, {}, {"token_limit": 1000}, {"max_tokens": 50})
+    usual, same, *others = (inspect_ai.eval(task, model=None, display="none", **one)[0].location for one in options)
+    assert hf.compare(usual, same).pairs
+    for other, name in zip(others, ("token_limit", "max_tokens"), strict=True):
+        with pytest.raises(hf.HaloForgeError, match=f"limit {name}: null in"):
+            hf.compare(usual, other)
+
+
 def test_the_scorer_refuses_samples_without_tests() -> None:
     task = inspect_ai.Task([Sample("-")], solver=replies(lambda _: "x = 1"), scorer=verdict(language="python"))
     (log,) = inspect_ai.eval(task, model=None, display="none")

@@ -27,9 +27,13 @@ def lost_counts(result: Result) -> dict[str, int]:
 
 
 def asked_problems(results: Sequence[Result]) -> list[str]:
-    """The problems of which every result with counts has samples, even if all of those are lost."""
+    """The problems of which every result with counts has samples, even if all of those are lost.
+
+    A problem for which none of several results has a verdict favours none of them, so it is left out.
+    """
     results = [result for result in results if result.problems is not None]
-    ids = list(dict.fromkeys(name for result in results for name in (*(result.problems or ()), *(result.lost or ()))))
+    only_lost = results[0].lost or {} if len(results) == 1 else {}
+    ids = list(dict.fromkeys([*(name for result in results for name in result.problems or ()), *only_lost]))
     is_one_set = len({result.run_record.problems.hash for result in results} - {None}) <= 1
 
     not_asked: set[str] = set()

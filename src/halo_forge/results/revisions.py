@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from halo_forge._util.loader_names import without_function
+from halo_forge._util.loader_names import is_loader, without_function
 from halo_forge._util.privacy import with_home
 from halo_forge.errors import option_of
 from halo_forge.host import shell_join
@@ -83,6 +83,9 @@ def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
 
 def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     """Advice with the command that judges `result` again. If it lacks ``--prompts``, `compared` may have it."""
+    if (arguments := _update_arguments(result)) is not None:
+        return f"to judge it again, run `halo-forge benchmark update {shell_join(arguments)}`"
+
     samples = _samples_file(result)
     if samples is None:
         return "its samples were not found, so measure it again with this installation"
@@ -99,6 +102,19 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shell_join(arguments)}`"
     return f"to judge it again, run {command}" + (f", or {repeat}" if result.run_record.is_generated else "")
+
+
+def _update_arguments(result: Result) -> list[str] | None:
+    """Those of ``benchmark update``, if that finds the stored run and its problems. It keeps all other figures."""
+    run, stem = result.run_record, result.path.removesuffix(".json")
+    has_run = all(os.path.isfile(stem + ending) for ending in (".run.json", _SAMPLES))
+    is_part = result.max_tries > 1 or run.looks or run.part_of or os.path.exists(f"{stem}.phase")
+    if not has_run or is_part or (prompts := _prompts_argument(result, ())) == "SET":
+        return None
+    arguments = [result.path, "--rejudge"]
+    arguments += ["--prompts", prompts] if is_loader(prompts) else []  # a stored name does not make it run
+    arguments += ["--python", "ENV"] if run.packages else []
+    return arguments if all(map(str.isprintable, arguments)) else None
 
 
 def _samples_file(result: Result) -> str | None:

@@ -45,7 +45,7 @@ from halo_forge.runs.publish import deliver, mark_unfinished, publish
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.time_limit import TimeLimit
 from halo_forge.runs.tries import add_tries
-from halo_forge.runs.updating import UpdateWork, needs_no_server
+from halo_forge.runs.updating import UpdateWork, in_order_of_run, needs_no_server
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.heartbeat import beating
@@ -111,7 +111,7 @@ def _remaining_work(
         return
 
     if not spec.policy.asks_model:
-        with open_judging(chosen.problems, spec, listener, cancel) as judging:
+        with open_judging(in_order_of_run(chosen.problems, spec), spec, listener, cancel) as judging:
             yield UpdateWork.of(spec, RunFiles.of(Path(str(spec.output))), judging)
         return
 
@@ -200,7 +200,7 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
         beginning=beginning,
         at_time_limit=done.has_time_limit and beginning is not None,
     )
-    result = _with_options(result, spec)
+    result = _with_options(work.adjusted(result), spec)
     with_all_tries = add_tries(result, problems, store, work.prices)
     if done.has_time_limit and (cut := [number for number, one in with_all_tries.later_tries.items() if one.missing]):
         with_all_tries = add_tries(_before_try(result, cut[0]), problems, store, work.prices)

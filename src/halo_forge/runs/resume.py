@@ -123,8 +123,9 @@ class Resumption:
         context: LongerContext | None = None,
         gguf_file: Path | None = None,
         ask_server: AskServer | None = None,
+        has_model: bool = True,
     ) -> None:
-        self._ask_server = ask_server
+        self._ask_server, self._has_model = ask_server, has_model
         self.output, self.spec = output, spec
         self.other_differences = changes
         files = RunFiles.of(output)
@@ -168,6 +169,7 @@ class Resumption:
             renamed=self.renamed,
             updated=partial(with_marked_thinking, opening=opening),
             retry_refused=self.spec.retry_refused,
+            keeps_lost=not self._has_model,
             scope=None if self.spec.policy.retries_unrequested else requested,
             continues=self._continues if self.raised.may_continue or finishes_answers else None,
             start_of=self._start_of if finishes_answers else None,
@@ -218,7 +220,7 @@ class Resumption:
             self.higher_limit.check_all_fit(files)
         keeps_verdicts = not self.rejudges and _has_verdicts(files)
         if keeps_verdicts:
-            _check_same_verdicts(files, resumed, requested, hashes)
+            _check_same_verdicts(files, resumed, requested, hashes, is_update=not self.spec.policy.asks_model)
             resumed = with_cluster_of_result(files, resumed)
         raised.check(files, requested)
         if not has_texts(files):  # they were deleted, so nothing is kept that the stored identity describes
@@ -245,6 +247,9 @@ class Resumption:
             changes.insert(0, f"other problems{advice}")
         if changes:
             changes += reuse.judging_differences(there, requested)
+            if not self.spec.policy.asks_model:
+                what = f"its answers are to other problems or prompts ({join_differences(changes)})"
+                raise StoreError(f"{what}; name the original problems with --prompts, or measure the model again")
             raise different_run(files, changes, self._output_for_temperature(stored, requested))
         return binding
 
@@ -279,12 +284,16 @@ def _has_verdicts(files: RunFiles) -> bool:
     return any(line.verdict.score is not None for line in lines)
 
 
-def _check_same_verdicts(files: RunFiles, stored: RunRecord, requested: RunRecord, hashes: ProblemsRecord) -> None:
+def _check_same_verdicts(
+    files: RunFiles, stored: RunRecord, requested: RunRecord, hashes: ProblemsRecord, *, is_update: bool
+) -> None:
     """Raise `StoreError` if the stored verdicts are of other settings."""
     changes = reuse.verdict_changes(replace(stored, problems=hashes), requested)
     if not changes:
         return
     what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
+    if is_update:
+        raise JudgedDifferently(f"{what}; to judge all its samples again, add --rejudge")
     if requested.samples_file:
         raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
     advice = "start over with --fresh, or keep its texts, and judge them again with --rejudge"

@@ -9,20 +9,23 @@ import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Any, ClassVar
 
 from halo_forge._util.privacy import with_home
 from halo_forge.errors import ResultFileError, UserError, pluralise, quote_path
 from halo_forge.host import local_path
+from halo_forge.problems import ProblemSet
 from halo_forge.problems.loaders import refuse_stored_loader
 from halo_forge.problems.registry import is_known_set
 from halo_forge.results import load_results
 from halo_forge.results.companion_files import files_of_result
+from halo_forge.results.hardware.figures import for_solved
 from halo_forge.results.newer_edits import tasks_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.digests import prompt_digest
 from halo_forge.runs.identity import stored_settings
-from halo_forge.runs.inputs import id_file
+from halo_forge.runs.inputs import id_file, read_ids
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.runs.model_request import ModelRequest
 from halo_forge.runs.outputs import Outputs, human_eval_lines
@@ -37,6 +40,7 @@ from halo_forge.store.order import SampleOrder
 from halo_forge.store.ownership import read_document
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.resume import peek
+from halo_forge.store.run import has_texts
 from halo_forge.store.shelf import progress_after_edits
 from halo_forge.types import JSONObject, SampleKeys
 from halo_forge.types.caveat_kinds import caveat_kind
@@ -54,7 +58,7 @@ class UpdateSpec(RunSpec, frozen=True):
 def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSpec]:
     """The spec that repeats the judging of `result`, apart from the user's `options`."""
     run, stored, path = result.run_record, started_run(files_of_result(result)), quote_path(result.path)
-    if not stored or not files_of_result(result).samples.exists():
+    if not stored or not has_texts(files_of_result(result)):
         raise ResultFileError(f"{path} has no stored run beside it; copy all files of the run")
     if result.max_tries > 1 or run.looks or run.part_of:
         raise ResultFileError(f"the verdicts of {path} decide what its model is asked next; repeat its command")
@@ -77,11 +81,18 @@ def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSp
         "prompts": local_path(with_home(run.prompts or "")),
         "key": run.key,
         "samples": 1,
+        "hardware_metrics": result.hardware is not None,
     }
     with id_file(tasks_of(result)) as only:
         spec = UpdateSpec(**settings | dict(options), model="stored", only=only, output=files_of_result(result).result)
         # These are not validated, because their checks are for sampling.
         yield spec.model_copy(update={"samples": run.samples, "k": run.k, "metrics": tuple(result.metrics)})
+
+
+def in_order_of_run(problems: ProblemSet, spec: RunSpec) -> ProblemSet:
+    """The problems in the order of `update_spec`'s ids. The run may have shuffled them, which the set's hash shows."""
+    positions = {name: position for position, name in enumerate(read_ids(spec.only) or ())}
+    return problems.keeping(tuple(sorted(problems.problems, key=lambda problem: positions.get(problem.id, 0))))
 
 
 def needs_no_server(request: ModelRequest) -> bool:
@@ -136,7 +147,7 @@ class UpdateWork(RunWork):
             order=order,
             settings=judging.added_to(replace(run, samples=samples)),
             outputs=Outputs.declared(spec, files.result, problems.problems),
-            resumption=Resumption(files.result, requested, spec, problems),
+            resumption=Resumption(files.result, requested, spec, problems, has_model=False),
             scope=scope,
             judgeable=judgeable,
             wanted=wanted,
@@ -150,7 +161,8 @@ class UpdateWork(RunWork):
 
     def complete(self, session: Session) -> WorkDone:
         store, counts = session.store, session.counts
-        backlog = (stored for stored in store.waiting() if self.judgeable.has(stored.sample.key))
+        unjudged = chain(store.lost(), store.waiting())
+        backlog = (stored for stored in unjudged if self.judgeable.has(stored.sample.key))
         with session.noting_kept_work(), session.monitor:
             judge_all(self.judging, store, counts, RemainingWork(backlog, None), session.listener, session.cancel)
 
@@ -166,6 +178,12 @@ class UpdateWork(RunWork):
             notes=tuple(notes),
             has_time_limit=bool(self.earlier.ended_at_time_limit),
         )
+
+    def adjusted(self, result: Result) -> Result:
+        """The times and the hardware's figures stay those of the run."""
+        measured = self.earlier.hardware
+        hardware = result.hardware if measured is None else for_solved(measured, result.solved)
+        return result.model_copy(update={"timing": self.earlier.timing, "hardware": hardware})
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         samples = self.scope.samples

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from itertools import chain
 
 from halo_forge.errors import Cancelled, EngineError, pluralise
+from halo_forge.results.schema import Result
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.outputs import Outputs
@@ -110,6 +111,10 @@ class RunWork(ABC):
     @abstractmethod
     def complete(self, session: Session) -> WorkDone:
         """Get and judge the samples that have no verdict yet."""
+
+    def adjusted(self, result: Result) -> Result:
+        """The result to write, given the one that the stored samples add up to."""
+        return result
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         """The samples that the result counts, given the stored ones in `scope`."""

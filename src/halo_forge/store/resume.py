@@ -158,6 +158,24 @@ def requeue_judged(files: RunFiles, *, keeps_backup: bool = True) -> None:
         disk.remove(files.samples)
 
 
+def keep_lost(files: RunFiles) -> None:
+    """Copy the samples that have a server's error in place of a text to the generated ones. The run has to be locked.
+
+    `resume` drops their verdicts, so that they are generated again. Without a model, `lost_samples` brings them back.
+    """
+    disk.repair_tail(files.generated, decode_generated)
+    with closing(disk.Appender(files.generated)) as generated:
+        for judged in intact_lines(files.samples, decode_judged):
+            if judged.sample.error is not None:
+                generated.append(encode_generated(GeneratedSample(judged.sample, judged.times.without_judging())))
+
+
+def lost_samples(files: RunFiles) -> list[GeneratedSample]:
+    """The latest error of each sample among the generated ones. A later session may have got its text."""
+    lines = intact_lines(files.generated, decode_generated)
+    return list({line.sample.key: line for line in lines if line.sample.error is not None}.values())
+
+
 def update_waiting(files: RunFiles, renamed: Mapping[str, str], updated: Callable[[Sample], Sample]) -> None:
     """Update the texts that wait for a verdict, and their problem ids. The run has to be locked."""
 

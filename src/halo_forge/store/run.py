@@ -49,7 +49,16 @@ from halo_forge.store.reopening import (
     stored_samples,
     write_cut,
 )
-from halo_forge.store.resume import OnVerdict, Scope, StoredProgress, requeue_judged, resume, update_waiting
+from halo_forge.store.resume import (
+    OnVerdict,
+    Scope,
+    StoredProgress,
+    keep_lost,
+    lost_samples,
+    requeue_judged,
+    resume,
+    update_waiting,
+)
 from halo_forge.store.running import RunningLog, UnfinishedAnswers
 from halo_forge.store.shelf import follow_edits
 from halo_forge.store.steps import StepLog
@@ -121,6 +130,7 @@ class RunStore(Closeable):
         renamed: Mapping[str, str] | None = None,
         updated: Callable[[Sample], Sample] = lambda sample: sample,
         retry_refused: bool = False,
+        keeps_lost: bool = False,
         scope: Scope | None = None,
         continues: SampleFilter | None = None,
         start_of: StartOf | None = None,
@@ -138,6 +148,7 @@ class RunStore(Closeable):
             renamed: for `rejudge`, the new id of each problem whose id has changed.
             updated: for `rejudge`, a stored sample as this version would have stored it.
             retry_refused: generate the samples again that a server refused. The time that they took is not kept.
+            keeps_lost: keep the samples that a server has lost for `lost`, because nothing will generate them again.
             scope: limits `retry_refused` to these samples.
             continues: selects the samples to continue under the new identity (a higher limit). The old result and
                 its samples are kept in a backup.
@@ -166,6 +177,8 @@ class RunStore(Closeable):
                 disk.remove(files.hardware)
                 run = with_earlier_times(run, ())
             else:
+                if keeps_lost:
+                    keep_lost(files)
                 follow_edits(files, RunRecord.of(requested).problems, locks)
                 run = _with_time_of_stopped_answers(run, files)
 
@@ -211,6 +224,10 @@ class RunStore(Closeable):
                 remaining.discard(generated.sample.key)
                 if generated.sample.key in self.waiting_keys:
                     yield generated
+
+    def lost(self) -> list[GeneratedSample]:
+        """The samples that have only a server's error, and no verdict yet, if the store was opened to keep them."""
+        return [line for line in lost_samples(self.files) if not self.has_answer(line.sample.key)]
 
     def read_judged(self) -> Iterator[JudgedSample]:
         """All samples judged so far, read from disk one by one."""

@@ -33,6 +33,15 @@ def test_the_test_of_many_clusters_is_exact() -> None:
     assert (found.p_value, found.method) == (pytest.approx(2 / 2**30), Method.EXACT)
 
 
+@pytest.mark.parametrize(("samples", "k"), [(3001, 2), (1_000_000_007, 1)], ids=["large binomials", "too many sums"])
+def test_resampling_flips_the_signs_of_whole_groups(samples: int, k: int) -> None:
+    """Three groups favour one model, and the fourth slightly the other. 4 of 16 patterns of signs are as extreme."""
+    a = [(samples, samples // 2 + number) for number in range(12)]
+    b = [(samples, samples // 2 + samples // 50 if number < 3 else samples // number) for number in range(12)]
+    assert difference(a, b, k, groups=[number // 3 for number in range(12)]).p_value == pytest.approx(4 / 16, abs=0.02)
+    assert difference(a, b, k).p_value < 0.01
+
+
 @pytest.mark.parametrize(("samples", "k", "groups"), [(10, 1, "abcdefgg"), (3000, 2, None)])
 def test_rounding_errors_do_not_break_the_ties_of_equal_scores(samples: int, k: int, groups: str | None) -> None:
     draw = random.Random(0)

@@ -46,10 +46,11 @@ def test_a_few_lost_samples_do_not_block_a_clear_result() -> None:
     assert (compared.pairs[0].distinguishable, compared.gate.passed) == (True, True)
 
 
-@pytest.mark.parametrize(("is_servers_fault", "has_winner"), [(False, True), (True, False)])
-def test_problems_that_no_model_can_be_judged_on_are_left_out(is_servers_fault: bool, has_winner: bool) -> None:
+@pytest.mark.parametrize("is_servers_fault", [False, True])
+def test_problems_that_no_model_can_be_judged_on_are_left_out(is_servers_fault: bool) -> None:
     a, b = (losing(name, [(1, c)] * 10 + [(0, 0)] * 30, 1, names_them=is_servers_fault) for c, name in enumerate("ab"))
-    assert paired(a, b, 1).distinguishable is has_winner
+    assert paired(a, b, 1).distinguishable
+    assert hf.compare(a, b, require="better").gate.passed
 
 
 def test_lost_later_tries_make_no_winner() -> None:

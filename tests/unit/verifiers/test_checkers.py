@@ -87,6 +87,8 @@ def test_other_ways(match: Match, expected: str, actual: bytes, words: str | Non
         ("3.14159", b"3.15", 1e-5, False),
         ("1000000", b"1000009", 1e-5, True),  # relative to what is expected
         ("1000000", b"1000011", 1e-5, False),
+        ("100", b"190", 0.5, False),  # a large output does not widen its own tolerance
+        ("100", b"55", 0.5, True),
         ("0", b"0.00001", 1e-5, True),  # 1e-5 the double is a little more than 0.00001
         ("0", b"0.00002", 1e-5, False),
         ("100000000000000000000000001", b"100000000000000000000000002", 0.0, False),
@@ -109,6 +111,12 @@ def test_other_ways(match: Match, expected: str, actual: bytes, words: str | Non
 )
 def test_numbers(expected: str, actual: bytes, tolerance: float, *, same: bool) -> None:
     assert (difference(expected, actual, OutputComparison(Match.NUMERIC, tolerance)) is None) is same
+
+
+@pytest.mark.parametrize(("actual", "same"), [(b"190.0", False), (b"55.0", True)])
+def test_a_relative_tolerance_is_a_share_of_the_expected_number(actual: bytes, *, same: bool) -> None:
+    comparison = OutputComparison(Match.FLOATS, 0.0, relative_tolerance=0.5)
+    assert (difference("100.0", actual, comparison) is None) is same
 
 
 @pytest.mark.parametrize(

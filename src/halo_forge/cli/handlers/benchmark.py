@@ -98,7 +98,8 @@ def _update(before: Result, settings: Mapping[str, Any]) -> int:
         Display(err(), lambda result: None) as display,
         within(quote_path(before.path)),
     ):
-        after = execute(spec, display, cancel)
+        hint = f"run the same command{', without --rejudge,' if spec.rejudge else ''} to resume"
+        after = execute(spec, display, cancel, hint=hint)
 
     old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
     rest = ", and not complete" if after.missing and not after.is_done else ""

@@ -31,6 +31,7 @@ from halo_forge.results.schema import Hardware, HardwareFigures
 from halo_forge.store import PhaseSpans
 
 _TOO_SHORT = "too short to be measured"
+_NONE_SOLVED = "no problem was solved"
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,6 +166,16 @@ def _pct(part: float, whole: float) -> float | str:
     return min(100.0, max(0.0, 100 * part / whole)) if whole else _TOO_SHORT  # rounding may push it above 100
 
 
+def for_solved(hardware: Hardware, solved: int) -> Hardware:
+    """The same measurements, after new verdicts have changed how many problems are solved."""
+    if hardware.energy_wh is None:
+        return hardware
+    reasons = {name: why for name, why in hardware.reasons.items() if name != "wh_per_solved"}
+    if not solved:
+        return hardware.model_copy(update={"wh_per_solved": None, "reasons": reasons | {"wh_per_solved": _NONE_SOLVED}})
+    return hardware.model_copy(update={"wh_per_solved": hardware.energy_wh / solved, "reasons": reasons})
+
+
 def summarize_hardware(
     sessions: Sequence[Session], spans: PhaseSpans, *, tokens: int | None, solved: int, notes: Iterable[str] = ()
 ) -> Hardware | None:
@@ -193,7 +204,7 @@ def summarize_hardware(
     wh_per_solved: float | str = "energy_wh is not known"
     tokens_per_wh: float | str = wh_per_solved
     if energy_wh is not None:
-        wh_per_solved = energy_wh / solved if solved else "no problem was solved"
+        wh_per_solved = energy_wh / solved if solved else _NONE_SOLVED
         tokens_per_wh = (tokens or 0) / energy_wh if energy_wh else "too little energy to be measured"
     if tokens is None:
         tokens_per_wh = "no tokens were counted in this run"

@@ -14,8 +14,11 @@ from typing import Any
 
 from halo_forge.errors import ResultFileError, pip_install, quote_path
 from halo_forge.results.other_tools.trials import ImportedResult, Trial, result_of
+from halo_forge.types import JSONObject
 
 _JSON_HEAD = re.compile(rb'\s*\{\s*"version":\s*\d+,\s*"status":\s*"\w+",\s*"eval":')
+_SAMPLE_LIMITS = ("token_limit", "message_limit", "turn_limit", "time_limit", "working_limit", "cost_limit")
+_REPLY_LIMITS = ("max_tokens", "reasoning_tokens")
 _EXCEPTION = re.compile(r"[\w.]+(?=\()")  # Inspect stores its repr
 
 
@@ -48,9 +51,20 @@ def read_log(path: str) -> ImportedResult:
         "model": {"name": quote_path(log.eval.model)},
         "problems": {"name": quote_path(log.eval.task)},
         "verifier": quote_path(scorer),
+        "limits": _limits(log),
     }
     result = result_of(path, run, trials, max(0, planned - len(trials)))
     return result.model_copy(update={"own_score": _score_with_partial_credit(log, scorer, trials)})
+
+
+def _limits(log: Any) -> JSONObject:
+    """What may end a sample early. Results with different limits are not compared."""
+    # The plan has the task's own settings, which take precedence over the model's.
+    generation = log.eval.model_generate_config.merge(log.plan.config)
+    return {
+        **{name: getattr(log.eval.config, name, None) for name in _SAMPLE_LIMITS},
+        **{name: getattr(generation, name, None) for name in _REPLY_LIMITS},
+    }
 
 
 def _score_with_partial_credit(log: Any, scorer: str, trials: list[Trial]) -> float | None:
@@ -76,11 +90,12 @@ def _trial(sample: Any, scorer: str, path: str) -> Trial:
     # A log has no checksums, and its ids are often only positions. Messages have random ids, so only their texts count.
     prompt = sample.input if isinstance(sample.input, str) else [message.text for message in sample.input]
     named = _EXCEPTION.match(sample.error or "")
+    limit = sample.limit and f"{quote_path(sample.limit)} limit"
     usages = sample.model_usage.values()
     return Trial(
         task=quote_path(str(sample.id).strip()),
         checksum=hashlib.sha256(json.dumps([prompt, sample.target]).encode()).hexdigest(),
         reward=None if math.isnan(reward) else reward,
-        exception=named[0] if named else sample.error and "unnamed",
+        exception=named[0] if named else "unnamed" if sample.error else limit,
         tokens_out=sum(usage.output_tokens for usage in usages) if usages else None,
     )
