@@ -16,15 +16,17 @@ import peft
 import torch
 import transformers
 
-from halo_forge.errors import ModelError, TrainingError
+from halo_forge.errors import TrainingError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.directories import Checkpoint
 from halo_forge.models.gguf import read_header
 from halo_forge.models.gguf_export.compare import compare_prompts
-from halo_forge.models.gguf_export.convert import check_writer, write_gguf
+from halo_forge.models.gguf_export.convert import write_gguf
 from halo_forge.models.gguf_export.tools import LlamaCppTools
+from halo_forge.models.gguf_export.write import why_unsupported
 from halo_forge.models.prompt_style import choice_from_metadata, record_style
 from halo_forge.models.registry import EngineRequest, find_model, open_engine
+from halo_forge.models.transformers.describe import read_config
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.load import load
 from halo_forge.models.transformers.save import save_model
@@ -36,7 +38,6 @@ from halo_forge.training.job import ADAPTER, FINAL_MODEL, Job, TrainFigures, Tra
 from halo_forge.training.trainer import lora_trainer
 from halo_forge.training.trainer.layers import with_new_adapter
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SamplingOverrides
-from support.converter import llama_cpp_folder
 from support.families import FAMILIES, write_family
 
 pytestmark = [

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 from contextlib import closing
 from dataclasses import replace
@@ -60,6 +61,25 @@ def test_calls_are_parsed_and_each_episode_keeps_its_cache_until_the_context_is_
 def test_a_template_that_ignores_tools_is_named(caller: Path, tmp_path: Path) -> None:
     with pytest.raises(ModelError, match=r"ignores tools.*chat_template"):
         hf.run(caller, [project("a")], agent=True, engine_option={"slots": "1"}, output=tmp_path / "r.json")
+
+
+def test_a_template_that_prints_no_calls_gets_the_name_of_one_that_works(caller: Path, tmp_path: Path) -> None:
+    own = tmp_path / "own.jinja"
+    own.write_text(
+        "<|im_start|>system\n{{ tools | tojson }} Call them in <tool_call> tags.<|im_end|>\n"
+        "{% for one in messages %}<|im_start|>{{ one.role }}\n{{ one.content }}<|im_end|>\n{% endfor %}"
+        "{% if add_generation_prompt %}<|im_start|>assistant\n{% endif %}"
+    )
+
+    def commands(template: str) -> int:
+        options = {"chat_template": template, "slots": "1", "threads": "1"}
+        settings = {"agent": True, "max_steps": 2, "engine_option": options, "output": tmp_path / "r.json"}
+        return hf.run(caller, [project("a")], **settings).agent.commands
+
+    with pytest.raises(ModelError, match="never prints a call") as refusal:
+        commands(str(own))
+    (advised,) = re.findall(r"chat_template=(.+\.jinja)", str(refusal.value))
+    assert commands(advised) == 2
 
 
 def test_a_higher_option_for_the_context_continues_an_episode(caller: Path, tmp_path: Path) -> None:

@@ -27,9 +27,12 @@ import peft
 import torch
 import transformers
 
+from halo_forge.models.directories import Checkpoint
 from halo_forge.models.token_choice import apply_penalties, sample_tokens
 from halo_forge.models.transformers.engine import TransformersEngine
+from halo_forge.models.transformers.load import read_tokenizer
 from halo_forge.models.transformers.slots import TorchSlots, prefill
+from support.running import run
 from support.small_models import ARCHITECTURES, GREEDY, assert_follows_generate, samples_of, small_model, talker
 
 shallow_model = partial(small_model, num_hidden_layers=2)
@@ -79,6 +82,29 @@ def test_an_adapter_is_put_on_the_base_that_it_names(small_directory: Path, tmp_
     plain = written(base, GREEDY)
     assert_follows_generate(samples, tuned.eval(), base)
     assert {key: s.token_ids for key, s in samples.items()} != {key: s.token_ids for key, s in plain.items()}
+
+
+def test_a_large_model_gets_bfloat16_unless_its_run_started_in_float32(
+    small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    model = tmp_path / "model"
+    small_model("llama", small_directory, model, num_hidden_layers=1).to(torch.bfloat16).save_pretrained(model)
+    monkeypatch.setattr("halo_forge.models.transformers.engine.has_fast_bfloat16", lambda device: True)
+
+    def runs_as(output: str, limit: int) -> str:
+        settings = {"engine": "transformers", "samples": 1, "max_tokens": 2, "limit": limit}
+        result, _ = run(model=model, prompts="composed", output=tmp_path / output, **settings)
+        return str(result.run_record.model.engine_version).rpartition(", ")[2]
+
+    assert runs_as("started.json", 1) == "cpu float32"
+    monkeypatch.setattr("halo_forge.models.description._LARGE_MODEL", 1)
+    assert (runs_as("started.json", 2), runs_as("new.json", 1)) == ("cpu float32", "cpu bfloat16")
+
+
+def test_reading_a_tokenizer_silences_transformers(small_directory: Path) -> None:
+    transformers.logging.set_verbosity_warning()  # as in a new process
+    read_tokenizer(Checkpoint(small_directory))
+    assert transformers.logging.get_verbosity() == transformers.logging.ERROR
 
 
 def test_top_p_keeps_the_smallest_sufficient_set() -> None:

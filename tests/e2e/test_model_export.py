@@ -7,6 +7,7 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -122,16 +123,20 @@ def test_llama_cpp_quantises(model: Path, tmp_path: Path) -> None:
         export(model, tmp_path / "tiny", quantization="IQ1_S")
 
 
-def test_a_missing_program_is_named_with_the_way_to_install_it(
+def test_all_that_is_missing_is_named_at_once_with_the_way_to_install_it(
     model: Path, small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(ModelError, match=r"llama-quantize, which is not on the PATH; install it .*conda-forge"):
+    with pytest.raises(ModelError, match=r"needs llama.cpp's llama-quantize, .*; run: conda install -c conda-forge"):
         export(model, tmp_path / "out")
-    with pytest.raises(ModelError, match=r"^this export needs .* or give --quantization Q8_0 and no --imatrix$"):
+    with pytest.raises(ModelError, match=r"llama-quantize, .* --quantization Q8_0 without --imatrix needs none"):
         export(model, tmp_path / "out", quantization="Q8_0", imatrix=model / "config.json")
+
     small_model("window", small_directory, tmp_path / "mistral", num_hidden_layers=1)
-    with pytest.raises(ModelError, match=r"mistral model.*convert_hf_to_gguf.py; run: git clone"):
+    monkeypatch.setitem(sys.modules, "sentencepiece", None)
+    with pytest.raises(ModelError, match=r"needs sentencepiece, llama.cpp's .* install sentencepiece && conda install"):
+        export(tmp_path / "mistral", tmp_path / "out")
+    with pytest.raises(ModelError, match=r"needs sentencepiece; run: \S+ -m pip install sentencepiece$"):
         export(tmp_path / "mistral", tmp_path / "out", quantization="f16")
     assert not (tmp_path / "out").exists()
 

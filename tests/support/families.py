@@ -17,7 +17,7 @@ import gguf
 import torch
 import transformers
 
-from support.converter import QWEN3_5_VOCABULARY, llama_cpp_folder
+from support.vocabulary import qwen3_5_vocabulary
 
 _DENSE = {
     "hidden_size": 64,
@@ -225,7 +225,7 @@ def _gemma_tokenizer() -> Any:
 
 def _qwen3_5_tokenizer() -> Any:
     """From the vocabulary with which llama.cpp tests its own tokenizer."""
-    fields = gguf.GGUFReader(llama_cpp_folder() / QWEN3_5_VOCABULARY).fields
+    fields = gguf.GGUFReader(qwen3_5_vocabulary()).fields
     tokens, merges = (fields[f"tokenizer.ggml.{name}"].contents() for name in ("tokens", "merges"))
     vocabulary = {token: number for number, token in enumerate(tokens)}
     return transformers.Qwen3_5Tokenizer(

@@ -655,6 +655,16 @@ def test_no_token_limit_is_advised_for_replies_that_the_context_cut(anomalies: t
     assert advice["agent_format_errors"].startswith("try --agent-format")
 
 
+@pytest.mark.parametrize(("without_calls", "is_warned"), [(1, False), (4, True)])
+def test_many_episodes_without_a_command_get_a_warning(without_calls: int, is_warned: bool) -> None:
+    def episode(number: int) -> Episode:
+        calls = () if number < without_calls else (Call("", "ls", "a.py"),)
+        return Episode(AgentFormat.TEXT, "", "", (Step(f"reply {number}", calls=calls),), Ending.FINISHED)
+
+    samples = [judged(one, 0, Outcome.WRONG_ANSWER, episode=episode(i)) for i, one in enumerate(PROBLEMS)]
+    assert (("agent_no_commands", without_calls, without_calls) in kinds(result(samples))) == is_warned
+
+
 def test_a_temperature_that_was_left_to_the_server_may_be_0() -> None:
     assert kinds(result(all_right(text="int main() {}"), temperature=None)) == []
 

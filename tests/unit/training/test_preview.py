@@ -353,6 +353,22 @@ def test_later_tries_take_time(tmp_path: Path) -> None:
     assert seconds(tries=3) > 2 * seconds()
 
 
+def test_few_samples_take_as_long_as_their_longest_answers(tmp_path: Path) -> None:
+    setup = set_up(tmp_path)
+    work = expected_work(setup.plan, setup.parts.train, preview(setup), DiskNeeds(1, 1), 8192, thinks=False)
+    trial = replace(FIGURES, seconds=0, speeds=Speeds(1e9, 1e9, last_answer=2))
+    seconds = estimate(work, QWEN3_8B, Machine((), 1), trial).seconds
+    assert seconds.low == pytest.approx(work.samplings * work.answer_tokens.low / 2, abs=1)
+
+
+@pytest.mark.parametrize(("has_bfloat16", "copies"), [(True, 2), (False, 3)])
+def test_the_memory_on_a_cpu_covers_the_merge(tmp_path: Path, has_bfloat16: bool, copies: int) -> None:
+    setup = set_up(tmp_path, max_tokens=16)
+    work = expected_work(setup.plan, setup.parts.train, preview(setup), DiskNeeds(1, 1), 8192, thinks=False)
+    memory = estimate(work, QWEN3_8B, Machine((), 10**12, has_bfloat16), FIGURES).memory_bytes
+    assert copies < memory.high / QWEN3_8B.stored_bytes < copies + 1
+
+
 def test_the_plan_is_one_table_of_phases_in_their_order(tmp_path: Path) -> None:
     table, _ = full_text(preview(set_up(tmp_path, control="sham", temperature=0))).split("\n\n")
     titles = [line.partition("  ")[0] for line in table.splitlines()[1:]]

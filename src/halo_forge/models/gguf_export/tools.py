@@ -70,7 +70,7 @@ class LlamaCppTools:
         if quantizer and not self.has_quantizer:
             missing.append(f"llama.cpp's {QUANTIZER}, which is not on the PATH")
             commands.append(_install_quantizer())
-            otherwise = " (--llama-cpp DIR takes a release of llama.cpp, and --quantization Q8_0 needs none)"
+            otherwise = " (--llama-cpp DIR takes a release, and --quantization Q8_0 without --imatrix needs none)"
         if missing:
             raise ModelError(f"exporting a model needs {', '.join(missing)}{otherwise}; run: {' && '.join(commands)}")
 
