@@ -66,7 +66,7 @@ def test_a_template_that_ignores_tools_is_named(caller: Path, tmp_path: Path) ->
 def test_a_template_that_prints_no_calls_gets_the_name_of_one_that_works(caller: Path, tmp_path: Path) -> None:
     own = tmp_path / "own.jinja"
     own.write_text(
-        "<|im_start|>system\n{{ tools | tojson }} Call them in <tool_call> tags.<|im_end|>\n"
+        "<|im_start|>system\n{% if tools %}{{ tools | tojson }}{% endif %} Call them in <tool_call> tags.<|im_end|>\n"
         "{% for one in messages %}<|im_start|>{{ one.role }}\n{{ one.content }}<|im_end|>\n{% endfor %}"
         "{% if add_generation_prompt %}<|im_start|>assistant\n{% endif %}"
     )

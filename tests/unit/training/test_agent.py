@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import ModelError, ProblemFileError, UserError
-from halo_forge.models.llamacpp.engine import _TOOL_ADVICE
+from halo_forge.models.llamacpp.prompts import tool_advice
 from halo_forge.problems.projects.commits import commit_project
 from halo_forge.results.raft_run import Dropped
 from halo_forge.store import JudgedSample, Times
@@ -98,7 +98,7 @@ def test_a_student_is_not_advised_a_template_that_is_refused(tmp_path: Path, mon
         pytest.raises(ModelError, match=r"tools as .*jinja .* safetensors"),
         as_gguf(unused, unused, tmp_path, tmp_path),
     ):
-        raise ModelError(_TOOL_ADVICE)
+        raise ModelError(tool_advice(""))
 
 
 @pytest.mark.parametrize("option", ["agent_config", "agent_program"])
