@@ -46,7 +46,7 @@ class ChatTemplate:
         self._tokens = {"bos_token": bos_token, "eos_token": eos_token}
 
     def at_fixed_date(self) -> ChatTemplate:
-        """The template with `FIXED_DATE` written into it, because llama.cpp's clock can't be replaced."""
+        """The template with `FIXED_DATE` written into it, because no engine lets us replace its clock."""
         source = _DATE_CALL.sub(lambda call: f"{call[1]}{FIXED_DATE.strftime(call[2])}{call[1]}", self.source)
         return self if source == self.source else ChatTemplate(source, **self._tokens)
 
@@ -113,6 +113,13 @@ class ChatTemplate:
 def prints_date(template: str) -> bool:
     """Whether a template of Jinja or of Ollama asks for today's date."""
     return _READS_CLOCK.search(template) is not None
+
+
+def recorded_date(template: ChatTemplate) -> str | None:
+    """The date that the prompts of `ChatTemplate.at_fixed_date` have, as a result records it."""
+    if not prints_date(template.source):
+        return None
+    return TODAY if prints_date(template.at_fixed_date().source) else FIXED_DATE.date().isoformat()
 
 
 def _refuse(message: str) -> NoReturn:

@@ -13,7 +13,7 @@ from halo_forge.answers.extract.early_stop import POSSIBLE_END
 from halo_forge.errors import ModelError, TemplateRefused, first_line
 from halo_forge.models import fim, prompting, token_healing
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import FIXED_DATE, QUESTION, prints_date, thinking_in_effect
+from halo_forge.models.chat_template import QUESTION, ChatTemplate, prints_date, recorded_date, thinking_in_effect
 from halo_forge.models.directories import Checkpoint
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.prompt_style import (
@@ -94,7 +94,7 @@ class PromptTokenizer:
             return self._choice
         choice = replace(self._choice, thinking=thinking_in_effect(self.settings, self._render_test_question))
         if self._has_date:
-            choice = replace(choice, date=FIXED_DATE.date().isoformat())
+            choice = replace(choice, date=recorded_date(ChatTemplate(str(self._tokenizer.chat_template))))
         rendered = self._render_test_question(self.settings.template_arguments)
         if rendered is not None and QUESTION[0]["content"] not in rendered:  # as some vision templates do
             return replace(choice, warning="the chat template leaves the question out; give --prompt-style completion")
@@ -142,9 +142,10 @@ class PromptTokenizer:
         `options` are the keywords of transformers' ``apply_chat_template``, and the template's variables.
         """
         defaults: JSONObject = {"tokenize": False, "return_dict": False, "add_generation_prompt": True}
-        if self._has_date:
-            defaults["strftime_now"] = FIXED_DATE.strftime
         try:
+            if self._has_date:
+                template = ChatTemplate(self._tokenizer.get_chat_template(tools=options.get("tools")))
+                defaults["chat_template"] = template.at_fixed_date().source
             return self._tokenizer.apply_chat_template(messages, **defaults | options)
         except Exception as error:  # a template is third-party code and may raise anything
             raise TemplateRefused(f"the chat template refused {about}: {first_line(error)}; {advice}") from error

@@ -9,7 +9,7 @@ from pathlib import Path
 from halo_forge.errors import TemplateRefused
 from halo_forge.host import shell_quote
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import FIXED_DATE, QUESTION, TODAY, prints_date, thinking_in_effect
+from halo_forge.models.chat_template import QUESTION, recorded_date, thinking_in_effect
 from halo_forge.models.gguf import GGUFHeader
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -57,9 +57,7 @@ class GgufPrompts:
         if self.dated_template or not settings.uses_prompt_revision_1:
             self.variables |= self._template.fixed_date
 
-        date = None
-        if choice.style is PromptStyle.CHAT and prints_date(original.source):
-            date = TODAY if prints_date(self._template.source) else FIXED_DATE.date().isoformat()
+        date = recorded_date(original) if choice.style is PromptStyle.CHAT else None
         self.choice = replace(choice, thinking=thinking, date=date)
 
     def _thinks_in_llama_cpp(self) -> bool | None:
