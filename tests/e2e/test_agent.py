@@ -183,7 +183,7 @@ def test_a_context_of_unknown_length_without_room_for_a_reply_is_full(halo: Comm
 
 
 def test_a_killed_run_does_not_pay_again_for_any_step(halo: CommandLine) -> None:
-    halo.write("problems.jsonl", project("a"), project("b"))
+    halo.write("problems.jsonl", project("a"), project("b"))  # the order of samples has b first
     reached, never = threading.Event(), threading.Event()
 
     def hangs_once(body: Body) -> str | Act:
@@ -192,7 +192,7 @@ def test_a_killed_run_does_not_pay_again_for_any_step(halo: CommandLine) -> None
         reached.set()
         return Act({}, until=never)
 
-    with serving(scripted({"[a]": [FIX], "[b]": [FIX, "echo once >>/tmp/mark", hangs_once]})) as server:
+    with serving(scripted({"[b]": [FIX], "[a]": [FIX, "echo once >>/tmp/mark", hangs_once]})) as server:
         with halo.start(*RUN, "-m", server.url, "--concurrency", "1") as process:
             assert reached.wait(120)
             os.killpg(process.pid, signal.SIGKILL)
@@ -201,8 +201,8 @@ def test_a_killed_run_does_not_pay_again_for_any_step(halo: CommandLine) -> None
         assert halo(*RUN, "-m", server.url).status == 0
     assert [step_number(one.body) for one in server.asked[before:] if not is_probe(one.body)] == [2, 3]
     assert [one["passed"] for one in samples(halo).values()] == [True, True]
-    assert outputs(samples(halo)["b"])[-1] == "exit status 0\nonce\n"
-    assert samples(halo)["b"]["n_tokens"] == 4 * 7
+    assert outputs(samples(halo)["a"])[-1] == "exit status 0\nonce\n"
+    assert samples(halo)["a"]["n_tokens"] == 4 * 7
 
 
 def test_a_failure_of_the_server_is_no_verdict_and_the_episode_continues(halo: CommandLine) -> None:

@@ -162,7 +162,7 @@ def test_a_program_finds_no_network_no_key_no_tests_and_no_other_bridge(
 
 
 def test_a_killed_run_keeps_finished_episodes_and_starts_the_others_again(halo: CommandLine) -> None:
-    prepare(halo, ["a", "b"])
+    prepare(halo, ["a", "b"])  # the order of samples has b first
     stuck = threading.Event()
 
     def stick(body: Body) -> Act | str:
@@ -171,7 +171,7 @@ def test_a_killed_run_keeps_finished_episodes_and_starts_the_others_again(halo: 
         stuck.set()
         return Act(b"", until=threading.Event())
 
-    with serving(rule_of({"a": [FIX], "b": ["true", stick]})) as server:
+    with serving(rule_of({"b": [FIX], "a": ["true", stick]})) as server:
         command = (*RUN, "-m", server.url, "--agent-program", "coder.toml", "--concurrency", "1")
         with halo.start(*command) as process:
             assert stuck.wait(300)
@@ -179,7 +179,7 @@ def test_a_killed_run_keeps_finished_episodes_and_starts_the_others_again(halo: 
         before = len(server.asked)
         assert halo(*command).status == 0
     again = [one.body["messages"] for one in server.asked[before:] if not is_probe(one.body)]
-    assert [(len(messages), "[b]" in messages[1]["content"]) for messages in again] == [(2, True), (4, True), (6, True)]
+    assert [(len(messages), "[a]" in messages[1]["content"]) for messages in again] == [(2, True), (4, True), (6, True)]
     assert [one["outcome"] for one in samples(halo).values()] == ["accepted", "accepted"]
     assert not (halo.directory / "r.steps.jsonl").exists()
 
