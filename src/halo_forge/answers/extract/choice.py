@@ -2,7 +2,7 @@
 
 With tests it is the last complete block that they can test. Without tests any tiny program would pass, so it is the
 largest block, or a later version of it. No compiler takes part in the choice: a reward would teach a model to offer
-many blocks. docs/reference/verdicts.md has the rules.
+many blocks. docs/internals/judging.md has the rules.
 """
 
 from __future__ import annotations
