@@ -182,7 +182,7 @@ class UpdateWork(RunWork):
     def adjusted(self, result: Result) -> Result:
         """The times and the hardware's figures stay those of the run."""
         measured = self.earlier.hardware
-        hardware = result.hardware if measured is None else for_solved(measured, result.solved)
+        hardware = result.hardware if measured is None else for_solved(measured, result.solved or 0)
         return result.model_copy(update={"timing": self.earlier.timing, "hardware": hardware})
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
