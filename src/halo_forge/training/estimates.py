@@ -90,7 +90,8 @@ def estimate(work: Work, shape: ModelDescription, machine: Machine, trial: Train
     most_examples = max((training.examples for training in work.trainings), default=0)
     plan = plan_machine(shape, machine, Choices(work.settings, work.processes, work.engine), most_examples, length)
 
-    settings, memory, device = work.settings.shared_by(work.processes), plan.memory, plan.memory.device
+    settings = replace(work.settings, batch=plan.batch).shared_by(work.processes)
+    memory, device = plan.memory, plan.memory.device
     tokens = peak_tokens(length, settings.at_once)
     precision = f"{device.dtype}, with weights in 4 bits" if settings.load_in_4bit else device.dtype
     least, expected = memory.needed(tokens, checkpointing=True, length=length), memory.expected(tokens, length)
