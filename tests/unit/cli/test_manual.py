@@ -1,7 +1,8 @@
-"""`halo-forge manual` prints every page that a message cites."""
+"""`halo-forge manual` prints every page that a message cites, and searches the pages."""
 
 import ast
 import re
+import sys
 from pathlib import Path
 
 import pytest
@@ -9,16 +10,62 @@ import pytest
 import halo_forge
 from halo_forge.cli.commands.tools import ManualOptions
 from halo_forge.cli.handlers.manual import pages_in, run_manual
+from halo_forge.cli.manual_pages import search, sections_of, without_marks
 from halo_forge.errors import UserError
 
 SOURCE = Path(halo_forge.__file__).parent
 DOCS = Path(__file__).parents[3] / "docs"
 
 
-@pytest.mark.parametrize("name", ["formats", "formats.md#spreadsheets", "docs/reference/formats.md"])
+@pytest.mark.parametrize("name", ["formats", "formats.md#a-former-heading", "docs/reference/formats.md"])
 def test_a_page_is_found_by_its_name_or_a_link(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_manual(ManualOptions(page=name)) == 0
-    assert capsys.readouterr().out == (DOCS / "reference/formats.md").read_text()
+    assert capsys.readouterr().out == without_marks((DOCS / "reference/formats.md").read_text())
+
+
+def test_a_link_to_a_section_prints_only_that_section(capsys: pytest.CaptureFixture[str]) -> None:
+    run_manual(ManualOptions(page="../reference/formats.md#spreadsheets"))
+    assert len(re.findall(r"(?m)^##+ ", printed := capsys.readouterr().out)) == 1
+    assert re.match(r"#+ Spreadsheets\n", printed)
+
+
+def test_only_the_marks_of_real_blocks_are_removed() -> None:
+    page = '````text file=a.md\n```sh stays\n````\n\n- ```sh nightly small="--limit 1"\n  ls\n  ```\n'
+    assert without_marks(page) == "````text\n```sh stays\n````\n\n- ```sh\n  ls\n  ```\n"
+
+
+def test_a_section_has_its_subsections_and_a_comment_in_code_is_no_heading() -> None:
+    page = "# Page\n\n## The `--k` option\n\n```sh\n# comment\n```\n\n### Below\n\n## Next\n"
+    _, first, below, _ = sections_of("page", page)
+    assert (first.address, below.address) == ("page#the---k-option", "page#below")
+    assert (first.own_text[-4:], first.text[-10:]) == ("```\n", "### Below\n")
+
+
+def test_a_heading_matches_best_and_the_target_of_a_link_does_not_match() -> None:
+    page = "# A\nred fox\n## B\nRed fox, red fox\n## Red fox\n## C\nred [one](fox.md)\n"
+    assert [section.title for section in search("fox RED", sections_of("page", page))] == ["Red fox", "B", "A"]
+
+
+def test_a_word_lists_sections_with_commands_that_print_them(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run_manual(ManualOptions(page="ollama")) == 0
+    addresses = re.findall(r"(?m)^    .* manual (\S+)$", capsys.readouterr().out)
+    assert any("#" in address for address in addresses)
+    for address in addresses:
+        run_manual(ManualOptions(page=address))
+        printed = capsys.readouterr().out
+        assert "ollama" in printed.lower()
+        assert printed.startswith("##") == ("#" in address)
+
+
+def test_a_terminal_gets_no_markdown_and_whole_commands(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    monkeypatch.setenv("COLUMNS", "40")
+    run_manual(ManualOptions(page="rank-your-models"))
+    printed = re.sub(r"\x1b\[[\d;]*m", "", capsys.readouterr().out)
+    assert not re.search(r"```|\*\*|\n## |small=|\w…", printed)
+    assert re.search(r"(?m)^halo-forge benchmark suite .* --html best.html$", printed)
 
 
 def test_the_list_has_every_page(capsys: pytest.CaptureFixture[str]) -> None:
@@ -29,8 +76,13 @@ def test_the_list_has_every_page(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_a_misspelt_page_gets_the_right_name() -> None:
-    with pytest.raises(UserError, match="no page 'format'; did you mean 'formats'"):
-        run_manual(ManualOptions(page="format"))
+    with pytest.raises(UserError, match=r"no page 'fromats', .*; did you mean 'formats'"):
+        run_manual(ManualOptions(page="fromats"))
+
+
+def test_a_word_that_is_nearly_a_page_also_gets_that_page(capsys: pytest.CaptureFixture[str]) -> None:
+    run_manual(ManualOptions(page="format"))
+    assert capsys.readouterr().out.endswith(" manual formats\n")
 
 
 def test_messages_cite_pages_by_the_command_that_prints_them() -> None:

@@ -170,18 +170,24 @@ class DoctorOptions(Options):
 
 
 class ManualOptions(Options):
-    """Read a page of the manual, or list its pages.
+    """Read a page of the manual, search it, or list its pages.
 
     \b
     Examples:
       halo-forge manual
+      halo-forge manual "token limit"
+      halo-forge manual formats#spreadsheets
       halo-forge manual formats | less
     """
 
     page: Annotated[
         str | None,
         with_role(
-            typer.Argument, role=Role.TEXT, metavar="[PAGE]", help="A page's name, or a link to it.", show_default=False
+            typer.Argument,
+            role=Role.TEXT,
+            metavar="[PAGE]",
+            help="A page's name, a link to a page or a section, or words to search for.",
+            show_default=False,
         ),
     ] = None
 

@@ -1,4 +1,4 @@
-"""Implements `manual`: prints a page of the installed manual, or lists the pages."""
+"""Implements `manual`: prints a page or a section of the installed manual, searches it, or lists its pages."""
 
 from __future__ import annotations
 
@@ -9,12 +9,15 @@ import typer
 
 import halo_forge
 from halo_forge.cli.commands.tools import ManualOptions
+from halo_forge.cli.manual_pages import TerminalPage, search, sections_of, without_marks
 from halo_forge.cli.terminal import out
-from halo_forge.errors import UserError, closest, quote
+from halo_forge.errors import UserError, closest, pluralise, quote
+from halo_forge.host import program
 
 _PACKAGE = Path(halo_forge.__file__).parent
 _PLACES = (_PACKAGE / "docs", _PACKAGE.parents[1] / "docs")  # in a wheel, and in a clone
-_SECTIONS = ("guide", "reference", "internals")
+_PARTS = ("guide", "reference", "internals")
+_MAX_MATCHES = 15
 
 
 def run_manual(options: ManualOptions) -> int:
@@ -25,38 +28,62 @@ def run_manual(options: ManualOptions) -> int:
     pages = pages_in(folder)
     if options.page is None:
         _print_list(pages, folder)
+    elif (name := _page_name(options.page)) in pages:
+        _print_page(_text_of(name, pages[name], anchor=options.page.partition("#")[2]))
     else:
-        _print_page(_find(options.page, pages).read_text(encoding="utf-8"))
+        _print_matches(options.page, pages)
     return 0
 
 
 def pages_in(folder: Path) -> dict[str, Path]:
     """The pages by name. The internals have a prefix, because they share names with the reference."""
-    files = (file for section in _SECTIONS for file in sorted((folder / section).glob("*.md")) if file.stem != "README")
+    files = (file for part in _PARTS for file in sorted((folder / part).glob("*.md")) if file.stem != "README")
     return {f"internals/{file.stem}" if file.parent.name == "internals" else file.stem: file for file in files}
 
 
-def _find(given: str, pages: dict[str, Path]) -> Path:
-    """The page with this name. A link or a path from another page works too."""
+def _page_name(given: str) -> str:
+    """The name of a page. A link or a path from another page works too."""
     path = Path(given.partition("#")[0])
-    name = f"internals/{path.stem}" if path.parent.name == "internals" else path.stem
-    if name not in pages:
-        similar = closest(name, pages)
-        advice = f"did you mean {quote(similar)}?" if similar else "`halo-forge manual` lists them"
-        raise UserError(f"the manual has no page {quote(given)}; {advice}")
-    return pages[name]
+    return f"internals/{path.stem}" if path.parent.name == "internals" else path.stem
+
+
+def _text_of(name: str, file: Path, anchor: str = "") -> str:
+    """The section with this anchor, or else the whole page, because a link may be older than the headings."""
+    text = without_marks(file.read_text(encoding="utf-8"))
+    return next((section.text for section in sections_of(name, text) if section.anchor == anchor), text)
+
+
+def _title_of(file: Path) -> str:
+    return file.read_text(encoding="utf-8").partition("\n")[0].removeprefix("# ")
+
+
+def _print_matches(query: str, pages: dict[str, Path]) -> None:
+    sections = (section for name, file in pages.items() for section in sections_of(name, _text_of(name, file)))
+    matches = search(query, sections)
+    similar = closest(_page_name(query), pages)
+    if not matches:
+        advice = f"did you mean {quote(similar)}?" if similar else "`halo-forge manual` lists the pages"
+        raise UserError(f"the manual has no page {quote(query)}, and no section mentions it; {advice}")
+
+    shown = matches[:_MAX_MATCHES]
+    cut = f"; these {len(shown)} match best" if len(shown) < len(matches) else ""
+    typer.echo(f"{quote(query)} is in {pluralise(len(matches), 'section')}{cut}:\n")
+    for section in shown:
+        page_title = "" if section.level == 1 else f"{_title_of(pages[section.page])}: "
+        typer.echo(f"{page_title}{section.title}\n    {program()} manual {section.address}")
+    if similar:
+        typer.echo(f"\nA page has a similar name: {program()} manual {similar}")
 
 
 def _print_list(pages: dict[str, Path], folder: Path) -> None:
     width = max(map(len, pages))
-    for section in _SECTIONS:
-        typer.echo(f"{section.capitalize()}:")
+    for part in _PARTS:
+        typer.echo(f"{part.capitalize()}:")
         for name, file in pages.items():
-            if file.parent.name == section:
-                title = file.read_text(encoding="utf-8").partition("\n")[0].removeprefix("# ")
-                typer.echo(f"  {name:{width}}  {title}")
+            if file.parent.name == part:
+                typer.echo(f"  {name:{width}}  {_title_of(file)}")
         typer.echo()
-    typer.echo(f"`halo-forge manual PAGE` prints one. The files are in {folder}")
+    typer.echo(f"`halo-forge manual PAGE` prints one, and `halo-forge manual WORD` searches. The files are in {folder}")
 
 
 def _print_page(text: str) -> None:
@@ -64,6 +91,4 @@ def _print_page(text: str) -> None:
         typer.echo(text.encode(), nl=False)  # as UTF-8, which a pipe on Windows would not get by default
         return
 
-    from rich.markdown import Markdown
-
-    out().print(Markdown(text, hyperlinks=False))
+    out().print(TerminalPage(text), crop=False)
