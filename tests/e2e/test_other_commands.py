@@ -125,6 +125,8 @@ def test_doctor(halo: CommandLine) -> None:
     assert answer.status == 0, answer.out
     for words in ("strict", r"cpp +yes .*gcc \d", r"python +yes +python \d", "llamacpp +yes", "smollm2-135m +yes"):
         assert re.search(words, answer.out)
+    labels = re.findall(r"(?m)^(engine llamacpp|python|cpp|rust|go|java) ", answer.out)
+    assert labels == ["engine llamacpp", "python", "cpp", "rust", "go", "java"]  # a first run's needs wait for no cache
     assert answer.out.endswith(f"To start:\n{FIRST_RUN}")
     assert ("apt install bubblewrap" in answer.out) != Path("/usr/bin/bwrap").exists()
 

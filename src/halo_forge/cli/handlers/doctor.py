@@ -40,6 +40,7 @@ from halo_forge.verifiers.registry import AUTO, CUSTOM, DEFAULT_JUDGES
 _VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")  # 12.2.0, or 21
 _MIN_LABEL_WIDTH = len("engine transformers")
 _FIRST_RUN_NEEDS = ("python", "engine llamacpp")
+_SLOW_AT_FIRST = (Language.GO, Language.JAVA)  # their first check fills a cache, which can take a minute
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +80,9 @@ def _yes_or_no(works: bool) -> Text:
     return Text("yes", "green") if works else Text("no", "yellow")
 
 
-def _check_verifiers(context: JudgeContext, order: Callable[[VerifierCheck], str]) -> Iterator[VerifierCheck]:
+def _check_verifiers(
+    context: JudgeContext, order: Callable[[VerifierCheck], str | tuple[object, ...]]
+) -> Iterator[VerifierCheck]:
     """Try each verifier on each of its languages, in parallel. The results are yielded in `order`."""
     checks: list[VerifierCheck] = []
     for name in verifier_names():
@@ -128,6 +131,7 @@ def run_doctor(options: DoctorOptions) -> int:
         local_judge = open_judge(JudgeConfig())
     except SandboxError as fault:
         show([DoctorLine("sandbox", str(fault), works=False)])
+        show(_model_lines())
     else:
         with local_judge:
             sandbox = local_judge.sandbox
@@ -135,14 +139,10 @@ def run_doctor(options: DoctorOptions) -> int:
             if BUNDLED_PACKAGE in sandbox.description:
                 short_description += "; this bundled build gets no security fixes, so run: apt install bubblewrap"
             show([DoctorLine("sandbox", f"{sandbox.tier.value}, {short_description}")])
+            show(_model_lines())
             show(_language_lines(local_judge.context))
     if dependencies := store.installed():
         show([DoctorLine("dependencies", f"{len(dependencies)} prepared, in {store.root()}")])
-    show(engine_lines())
-    show(
-        DoctorLine(f"model {name}", "fetched" if cached(model) is not None else "its first run fetches it")
-        for name, model in MODELS.items()
-    )
     if sandbox is not None and sandbox.gaps:
         _print_gaps(sandbox)
     _print_fixes(printed_lines, has_sandbox=sandbox is not None)
@@ -150,6 +150,13 @@ def run_doctor(options: DoctorOptions) -> int:
     first_run = FIRST_RUN if container_host() is None else FIRST_RUN.replace("halo-forge", program())
     out().print(f"\nTo start:\n{with_line_continuations(first_run)}", soft_wrap=True, end="")
     return 1 if sandbox is None else 0
+
+
+def _model_lines() -> Iterator[DoctorLine]:
+    """Yield a line for each engine and each built-in model."""
+    yield from engine_lines()
+    for name, model in MODELS.items():
+        yield DoctorLine(f"model {name}", "fetched" if cached(model) is not None else "its first run fetches it")
 
 
 def _print_fixes(lines: Sequence[DoctorLine], *, has_sandbox: bool) -> None:
@@ -185,12 +192,16 @@ def _print_gaps(sandbox: FairSandbox) -> None:
 
 def _language_lines(context: JudgeContext) -> Iterator[DoctorLine]:
     """Yield a line for each language, once all of its verifiers have been tried."""
-    by_language = attrgetter("language")
-    for language, checks in groupby(_check_verifiers(context, order=by_language), by_language):
+    for language, checks in groupby(_check_verifiers(context, order=_quick_ones_first), attrgetter("language")):
         if language in DEFAULT_JUDGES:
             yield _language_line(language, list(checks), DEFAULT_JUDGES[language])
         elif not language:  # plug-ins that can't be opened
             yield from (DoctorLine(check.verifier, "", works=False, fix=check.error) for check in checks)
+
+
+def _quick_ones_first(check: VerifierCheck) -> tuple[bool, bool, str]:
+    """The order of the languages. A first run needs only Python, so its line does not wait for any other."""
+    return check.language in _SLOW_AT_FIRST, check.language != Language.PYTHON, check.language
 
 
 def _language_line(language: str, checks: Sequence[VerifierCheck], default: str) -> DoctorLine:
