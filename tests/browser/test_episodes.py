@@ -139,7 +139,7 @@ def test_an_episode_starts_with_tests_and_diffs_and_its_output_stays_text(browse
 
 
 def test_picked_runs_are_compared_in_columns_also_on_a_phone(browser: Any, server: str) -> None:
-    page = Watched.opened(browser, server, viewport={"width": 390, "height": 844})
+    page = Watched.opened(browser, f"{server}runs", viewport={"width": 390, "height": 844})
     tab = page.tab
     tab.get_by_label("Compare weak.json").check()
     tab.get_by_label("Compare strong.json").check()

@@ -30,6 +30,8 @@ def test_runs_are_searched_sorted_selected_and_ranked(browser: Any, tmp_path: Pa
             page.get_by_role("button", name=name).first.click()
 
         page.goto(server.url)
+        assert letters(".scores tbody th") == "bdcoea"
+        page.get_by_role("link", name="All runs").click()
         click("pass@1")
         assert letters("tbody th") == "tbdcoea"
         page.get_by_label("Search").fill("CODER")

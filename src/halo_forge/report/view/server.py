@@ -118,8 +118,8 @@ class ViewServer(socketserver.ThreadingTCPServer):
         params = {name: values[0] for name, values in query.items()}
         match route:
             case "":
-                names = site.catalogue.names()
-                return _redirect(page_address(names[0]) if len(names) == 1 else "runs")
+                names = site.opening_runs()
+                return _redirect(page_address(*names) if names else "runs")
             case "runs":
                 return _html(site.list_of_runs())
             case "page":

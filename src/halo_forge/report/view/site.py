@@ -36,6 +36,7 @@ INTERVAL_S = 2.0  # between two polls of a page
 _PAUSE_FACTOR = 100  # a page waits this many times as long as its last update took
 _LONGEST_PAUSE_S = 60.0
 _MAX_CACHED_SELECTIONS = 4  # the runs of this many recently viewed pages stay in memory
+_MAX_OPENING_RUNS = 100  # a larger folder opens on its list, which does not have to read every sample
 
 
 class UnknownRun(HaloForgeError):
@@ -71,6 +72,21 @@ class Site:
     def oldest_first(self, names: Sequence[str]) -> list[str]:
         """The names in the order in which their runs started. Raises `UnknownRun`."""
         return sorted(names, key=lambda name: _started_at(*self._paths([name])))
+
+    def opening_runs(self) -> list[str]:
+        """The runs of the first page: the only one, or all if they can be ranked. Otherwise the user has to pick."""
+        names = self.catalogue.names()
+        if len(names) == 1:
+            return names
+        if not names or len(names) > _MAX_OPENING_RUNS:
+            return []
+
+        try:
+            names = self.oldest_first(names)
+            has_training = any(_raft_run(path) is not None for path in self._paths(names))
+            return names if not has_training and self.selection(names).has_ranking() else []
+        except (HaloForgeError, OSError):  # the list says which run cannot be read
+            return []
 
     def page(self, names: Sequence[str]) -> bytes:
         """The report of one run, or of several side by side."""
@@ -134,6 +150,13 @@ class Selection:
         compared = tabulate(results, baseline=results[0].path, force=True, all_pairs=False)
         self._compared = replace(compared, remarks=(*notes, *left_out, *compared.remarks), is_baseline_chosen=False)
         return self._compared
+
+    def has_ranking(self) -> bool:
+        """Whether at least two models have a rank, on results that are comparable."""
+        for reader in self.readers:
+            reader.update(samples=False)
+        compared = self._compare()
+        return len(compared.ranking) > 1 and not compared.forced
 
     def _results_version(self) -> str:
         return _digest([reader.results_version() for reader in self.readers])

@@ -13,6 +13,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode, urlsplit
+from urllib.request import urlopen
 
 import pytest
 
@@ -27,6 +28,7 @@ from halo_forge.store.steps import StepLog
 from halo_forge.types import Language, Problem
 from halo_forge.types.episode import Call, Step
 from halo_forge.types.running import AnswerSoFar, RunningAnswer, RunningAnswers
+from support.comparing import write_result
 from support.raft_summaries import summary
 from support.storing import files_in, judge, sample
 from support.viewing import viewing
@@ -215,6 +217,27 @@ def test_runs_of_earlier_releases_and_of_raft_are_shown_and_a_damaged_one_is_nam
         assert get(server.url, "runs")[1].count("cannot be read") == 1
         assert get(server.url, "page", run="damaged.json")[0] == 409
         assert {name: get(server.url, "page", run=name)[0] for name in names} == dict.fromkeys(names, 200)
+
+
+def test_a_folder_opens_on_its_ranking(tmp_path: Path) -> None:
+    for name, passed in {"a": 1, "b": 9, "c": 5}.items():
+        write_result(tmp_path / f"{name}.json", [(1, int(number < passed)) for number in range(10)])
+    with viewing(tmp_path) as server, urlopen(server.url) as response:
+        page = response.read().decode()
+    assert re.search(r"<h1[^>]*>b (leads|is the best)", page)
+    assert 'href="runs"' in page
+
+
+def test_a_folder_without_a_ranking_opens_on_its_list(folder: Path, tmp_path: Path) -> None:
+    assert Site(Catalogue(str(folder))).opening_runs() == []  # one model
+    for name in "ab":
+        write_result(tmp_path / f"{name}.json", [(1, 1), (1, 0)])
+    assert len(Site(Catalogue(str(tmp_path))).opening_runs()) == 2
+
+    for name, content in {"damaged.json": {"pass_at_k": {"1": 7}}, "summary.json": summary()}.items():
+        (tmp_path / name).write_text(json.dumps(content))
+        assert Site(Catalogue(str(tmp_path))).opening_runs() == []
+        (tmp_path / name).unlink()
 
 
 def test_a_summary_of_raft_that_can_be_read_but_not_shown_is_named(tmp_path: Path) -> None:
