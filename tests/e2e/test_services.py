@@ -78,6 +78,14 @@ def test_a_run_sends_its_services_key_and_resumes_under_the_url(halo: CommandLin
     assert "nothing is generated" in halo("benchmark", "run", "-m", f"{mocks['xai'].url}#tiny", *SMALL).err
 
 
+def test_a_plan_names_the_service_and_asks_only_a_paid_one_for_prices(halo: CommandLine, mocks: Mocks) -> None:
+    local, paid = (
+        halo("benchmark", "run", "-m", f"{name}:tiny", *SMALL, "--dry-run").out for name in ("ollama", "xai")
+    )
+    assert ("engine      Ollama;" in local, "--price-in" in local) == (True, False)
+    assert ("engine      xAI;" in paid, "--price-in" in paid) == (True, True)
+
+
 def test_each_model_of_a_decision_gets_its_own_key(halo: CommandLine, mocks: Mocks) -> None:
     assert halo("benchmark", "decide", "-m", "openai:tiny", "-m", "anthropic:tiny", *SMALL).status == 4
     assert_own_keys(mocks, "openai", "anthropic")

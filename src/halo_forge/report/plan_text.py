@@ -153,9 +153,13 @@ def _token_rows(plan: DryRun) -> Iterator[_Row]:
     if plan.cost is not None or plan.likely_cost is not None:
         yield "cost", _cost_text(plan)
         yield from (("prices", text) for text in _price_texts(plan))
-    elif len(plan.runs) == 1 and plan.runs[0].engine.name == "openai":
+    elif len(plan.runs) == 1 and _may_cost_money(plan.runs[0]):
         needs = "--price-in and --price-out" if plan.prompt_tokens is not None else "the prices, and the tokens"
         yield "cost", f"{_UNKNOWN}: it needs {needs}"
+
+
+def _may_cost_money(run: RunPlan) -> bool:
+    return run.engine.name == "openai" and not run.is_local and run.generated < run.samples
 
 
 def _time_text(plan: DryRun) -> str | None:
@@ -212,7 +216,7 @@ def _rough(estimate: float, upper_bound: float | None) -> float:
 
 def _engine(engine: EnginePlan) -> str:
     context = _UNKNOWN if engine.context is None else f"{engine.context:,} tokens"
-    return f"{engine.name}; device: {engine.device or _UNKNOWN}; context: {context}"
+    return f"{engine.service or engine.name}; device: {engine.device or _UNKNOWN}; context: {context}"
 
 
 def _disk_rows(plan: DryRun) -> Iterator[_Row]:

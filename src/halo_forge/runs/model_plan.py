@@ -49,7 +49,8 @@ class Planner:
         request = self.request
         stored = self.kept_work(problems) if store is None else StoredProgress(store.judged_keys, store.waiting_keys)
         engine = EnginePlan(request.source.engine) if self.engine is None else engine_plan(self.engine)
-        engine = replace(engine, key_variables=request.source.key_variables)
+        service = None if request.source.address is None else request.source.address.service
+        engine = replace(engine, key_variables=request.source.key_variables, service=service.title if service else None)
 
         workload = self.workload(problems)
         plan = workload.plan(f"{request.name} on {problems.name}", request.output, engine, stored)

@@ -38,6 +38,7 @@ class EnginePlan:
     prices: Prices | None = None  # the listed ones
     key_variables: tuple[str, ...] = ()  # those whose API keys its servers get
     cheaper_tier: str | None = None  # see `Capabilities`
+    service: str | None = None  # the title of the service in ``SERVICE:NAME``, such as Ollama
 
 
 @dataclass(frozen=True, slots=True)
