@@ -39,6 +39,7 @@ from halo_forge.report.numbers import format_points
 from halo_forge.report.ranking_summary import ScoreLine, compared_lines, practical_lines, scope, score_lines
 from halo_forge.report.ranking_text import shows_differences
 from halo_forge.report.resource_text import (
+    amounts_line,
     differs_clearly,
     main_trade_offs,
     resource_legend,
@@ -142,9 +143,14 @@ def paragraphs(first: Iterable[RenderableType], *others: Iterable[RenderableType
 
 
 def resource_lines(compared: Comparison | Leaderboard, console: Console) -> list[RenderableType]:
-    """The table of size, memory, speed, energy and cost; nothing if the models hardly differ in them."""
+    """The table of size, memory, speed, energy and cost; nothing if the models hardly differ in them.
+
+    Two models get a line for each clear difference instead, so that their scores are in only one table.
+    """
     table = resource_table(compared)
     news = [item for item in shown_trade_offs(compared) if differs_clearly(item)]
+    if len(compared.models) == 2 and not is_verbose():
+        return [Text(amounts_line(item, compared.models)) for item in news]
     if not shows_differences(compared):  # the ranking has columns of its own
         units = {item.resource.unit for item in main_trade_offs(compared)}
         news = [item for item in news if item.resource.unit not in units]

@@ -50,6 +50,12 @@ def amount_cell(trade_off: TradeOff, name: str) -> Cell:
     return Cell(format_amount(trade_off.resource, point.amount), number=point.amount)
 
 
+def amounts_line(trade_off: TradeOff, names: Sequence[str]) -> str:
+    """A resource in one line, such as ``file size: 145 MB for Q8_0, 105 MB for Q4_K_M``."""
+    amounts = (f"{amount_cell(trade_off, name).value} for {name}" for name in names)
+    return f"{trade_off.resource.title}: {', '.join(amounts)}"
+
+
 def main_trade_offs(compared: Comparison | Leaderboard) -> list[TradeOff]:
     """The cost and the time that are known for the most models. For local models, the cost is their size or memory."""
     kinds = (trade_offs_of(compared.scored_results, resources) for resources in (COSTS, TIMES))

@@ -6,11 +6,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from rich.console import Console
 
 from halo_forge.cli.handlers import report
 from halo_forge.comparison import compare
 from halo_forge.comparison.entry import leaderboard
 from halo_forge.errors import UserError
+from halo_forge.report.comparison_terminal import render
 from halo_forge.report.ranking_summary import compared_lines, practical_choice
 from halo_forge.report.table_formats import to_markdown
 from halo_forge.results.schema import Result
@@ -78,3 +80,12 @@ def test_a_report_that_does_not_fit_in_memory_is_refused(tmp_path: Path, monkeyp
     monkeypatch.setattr(report, "evidences_of", lambda _: bytes(2**60))
     with pytest.raises(UserError, match="not enough memory"):
         report.render_reports(compare([model("a", 1), model("b", 2)]), None, tmp_path)
+
+
+def test_two_models_have_their_costs_in_lines_and_not_in_a_second_table() -> None:
+    console = Console(width=120)
+    with console.capture() as captured:
+        console.print(render(compare([served("a", 60, 0.7, 2), served("b", 20, 0.07, 5)]), console))
+    lines = captured.get().splitlines()
+    assert sum(line.startswith("model ") for line in lines) == 1
+    assert "time for an answer: 2.0 s for a, 5.0 s for b" in lines
