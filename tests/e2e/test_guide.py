@@ -54,8 +54,10 @@ class Block:
     text: str
 
 
-def blocks_of(page: Path) -> Iterator[Block]:
+def blocks_of(page: Path, *, only_introduction: bool = False) -> Iterator[Block]:
     for token in MarkdownIt().parse(page.read_text(encoding="utf-8")):
+        if only_introduction and token.tag == "h2":
+            return
         if token.type == "fence" and (token.info or page.parent == GUIDE):
             assert token.info, f"{page.name}: a block without a language would not be tested"
             language, *words = shlex.split(token.info)
@@ -159,3 +161,11 @@ def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, req
                 continue
             answer = run(text, halo, variables)
             assert str(answer.status) in block.marks.get("status", "0").split(","), f"{text}\n{answer.out}{answer.err}"
+
+
+@pytest.mark.smoke
+def test_every_page_of_the_reference_starts_with_an_example_that_is_run() -> None:
+    pages = (page for page in sorted(REFERENCE.glob("*.md")) if page.name not in ("README.md", "glossary.md"))
+    written = (page for page in pages if not page.read_text(encoding="utf-8").startswith("<!-- Generated"))
+    introductions = {page.name: list(blocks_of(page, only_introduction=True)) for page in written}
+    assert [name for name, blocks in introductions.items() if all("file" in block.marks for block in blocks)] == []

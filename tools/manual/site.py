@@ -28,7 +28,7 @@ def navigation() -> list[Any]:
         {"Start": "README.md"},
         {"Guide": _listed_in("docs/guide/README.md", "docs/guide/")},
         {"Reference": _listed_in("docs/reference/README.md", "docs/reference/")},
-        {"Measurements": ["benchmarks/RESULTS.md", "benchmarks/raft/README.md", "benchmarks/TESTED.md"]},
+        {"Measurements": [f"benchmarks/{name}.md" for name in ("RESULTS", "raft/README", "TESTED", "README")]},
         {"Project": ["CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md"]},
         {"Internals": [str(page.relative_to(ROOT)) for page in sorted(ROOT.glob("docs/internals/*.md"))]},
     ]
