@@ -66,8 +66,7 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     pair = _pair_to_detail(comparison) if has_pair else None
     return paragraphs(
         gate_texts(comparison) or _heading(comparison),
-        _ranking_tables(comparison, console)
-        or fitted_tables(comparison_table(comparison), console, optional=() if is_verbose() else _COST_COLUMNS),
+        _ranking_tables(comparison, console) or _full_table(comparison, console),
         fitted_tables(endings_table(comparison), console),
         compared_lines(comparison, has_endings=True),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
@@ -102,6 +101,22 @@ def _heading(compared: Comparison | Leaderboard) -> Iterator[RenderableType]:
     yield from map(Text, practical_lines(compared))
     if compared.ranking and (isinstance(compared, Leaderboard) or not shows_differences(compared)):
         yield Text(scope(compared), "dim")
+
+
+def _full_table(comparison: Comparison, console: Console) -> Sequence[RenderableType]:
+    """The table with all rates. For two models, a rate that does not fit gets a line instead of a second table."""
+    rows = comparison_table(comparison)
+    tables = fitted_tables(rows, console, optional=() if is_verbose() else _COST_COLUMNS)
+    if len(rows) != 2 or is_verbose():
+        return tables
+
+    def line(title: str) -> Text:
+        cells = ((row["model"].value, row[title]) for row in rows)
+        parts = (f"{cell.value}{f' ({cell.below})' if cell.below else ''} for {name}" for name, cell in cells)
+        return Text(f"{title}: {', '.join(parts)}")
+
+    titles = (str(column.header) for table in tables[1:] for column in table.columns[1:])
+    return [tables[0], *(line(title) for title in titles if title not in _COST_COLUMNS)]
 
 
 def _ranking_tables(compared: Comparison | Leaderboard, console: Console) -> Sequence[RenderableType]:

@@ -17,7 +17,7 @@ from halo_forge.report.ranking_summary import compared_lines, practical_choice
 from halo_forge.report.table_formats import to_markdown
 from halo_forge.results.schema import Result
 from halo_forge.types.caveat_kinds import Severity
-from support.comparing import RUN, changed, result
+from support.comparing import RUN, changed, result, write_result
 from support.harbor import write_job
 
 
@@ -82,10 +82,22 @@ def test_a_report_that_does_not_fit_in_memory_is_refused(tmp_path: Path, monkeyp
         report.render_reports(compare([model("a", 1), model("b", 2)]), None, tmp_path)
 
 
-def test_two_models_have_their_costs_in_lines_and_not_in_a_second_table() -> None:
-    console = Console(width=120)
+def printed_lines(results: list[Result] | list[Path], width: int) -> list[str]:
+    console = Console(width=width)
     with console.capture() as captured:
-        console.print(render(compare([served("a", 60, 0.7, 2), served("b", 20, 0.07, 5)]), console))
-    lines = captured.get().splitlines()
+        console.print(render(compare(results), console))
+    return captured.get().splitlines()
+
+
+def test_two_models_have_their_costs_in_lines_and_not_in_a_second_table() -> None:
+    lines = printed_lines([served("a", 60, 0.7, 2), served("b", 20, 0.07, 5)], width=120)
     assert sum(line.startswith("model ") for line in lines) == 1
     assert "time for an answer: 2.0 s for a, 5.0 s for b" in lines
+
+
+def test_a_rate_of_two_models_that_does_not_fit_gets_a_line(tmp_path: Path) -> None:
+    counts = {"a": [(4, n % 2) for n in range(70)], "b": [(4, n % 5) for n in range(70)]}
+    pair = [write_result(tmp_path / f"{name}.json", pairs) for name, pairs in counts.items()]
+    lines = printed_lines(pair, width=60)
+    assert sum(line.startswith("model ") for line in lines) == 1
+    assert any(line.startswith(("pass@4: ", "compile rate: ")) for line in lines)
