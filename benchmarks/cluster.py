@@ -77,12 +77,17 @@ def cost_row(clock: str, costs: list[list[dict[str, float]]]) -> str:
     return f"| {clock} time of a verdict | {here:.1f} ms | {there:.1f} ms, {ratio} |"
 
 
+def with_plugin(place: Path) -> dict[str, str]:
+    """The variables with which a process finds the stand-in for the judge, and the same halo-forge as this one."""
+    return {"PYTHONPATH": os.pathsep.join(filter(None, [str(place / "site"), os.environ.get("PYTHONPATH")]))}
+
+
 def peak_mb(cluster: RayCluster, place: Path, name: str, *more: str) -> float:
     """The largest resident size of the run's process."""
     words = ["halo-forge", "benchmark", "score", f"{name}.jsonl", "--prompts", "problems.jsonl", "--verifier", "looks"]
     words += ["--fresh", "--no-hardware-metrics", *more]
     log = place / f"{name}.log"
-    process = cluster.start(*words, directory=place, output=log, env={"PYTHONPATH": str(place / "site")})
+    process = cluster.start(*words, directory=place, output=log, env=with_plugin(place))
     peak = 0.0
     while process.poll() is None:
         for run in psutil.Process(process.pid).children():
@@ -128,7 +133,7 @@ def main() -> None:
         lines = (place / "distinct.jsonl").read_text().splitlines(keepends=True)
         for count in options.many:
             (place / f"many{count}.jsonl").write_text("".join(lines[:: len(lines) // count]))
-        with ray_cluster(nodes=2, env={"PYTHONPATH": str(place / "site")}) as cluster:
+        with ray_cluster(nodes=2, env=with_plugin(place)) as cluster:
 
             def here(samples: str) -> None:
                 words = command(samples, "here.json", "--workers", "2", "--fresh")

@@ -42,7 +42,7 @@ from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.toolchain import Tool, version_of
 from halo_forge.verifiers.verdict import judge
 
-PROGRAMS, WORKERS, BROKEN_EVERY = 120, 2, 5
+WORKERS, BROKEN_EVERY = 2, 5
 BLOCKS = {
     Language.CPP: (
         "bits/stdc++.h", "iostream string", "iostream vector string algorithm",
@@ -132,13 +132,13 @@ def cpp_bodies() -> Iterator[tuple[set[str], str, str]]:
             yield set(re.findall(r"#include <(.*?)>", problem.solution)), body, problem.cases[0].expected_output
 
 
-def programs(language: Language) -> list[Program]:
+def programs(language: Language, count: int) -> list[Program]:
     """All of them, no two alike, in an order that mixes the blocks."""
     draw = random.Random(1)
     known = list(cpp_bodies()) if language is Language.CPP else []
     draw.shuffle(known)
     made = []
-    each = PROGRAMS // len(BLOCKS[language])
+    each = count // len(BLOCKS[language])
     for block in BLOCKS[language]:
         names = block.split()
         fits = [(body, out) for needs, body, out in known if needs <= set(names) or names[0].startswith("bits")]
@@ -219,11 +219,12 @@ def spread(values: Sequence[float], digits: int = 2) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--language", type=Language, choices=[Language.CPP, Language.C], default=Language.CPP)
+    parser.add_argument("--programs", type=int, default=120, help="a multiple of the five blocks")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--sandboxes", type=int, metavar="N", help="N programs in both sandboxes, and no pool")
     options = parser.parse_args()
     language, load = options.language, os.getloadavg()[0]
-    todo = programs(language)
+    todo = programs(language, options.programs)
     if options.sandboxes:
         in_both_sandboxes(language, todo[: options.sandboxes], options.rounds)
         return
@@ -245,11 +246,15 @@ def main() -> None:
         description = re.sub(r" at \S+(?=,)", "", inner.description)
     compiler = COMMANDS[language][0]
     version = version_of(Tool(compiler, ""), Path(compiler))
-    report(language, rounds, meters, measured_on(load, version, description))
+    report(language, len(todo), rounds, meters, measured_on(load, version, description))
 
 
 def report(
-    language: Language, rounds: list[tuple[Turn, Turn, Turn]], meters: list[tuple[float, float]], machine: str
+    language: Language,
+    count: int,
+    rounds: list[tuple[Turn, Turn, Turn]],
+    meters: list[tuple[float, float]],
+    machine: str,
 ) -> None:
     """The figures as Markdown."""
     plain = [turns[0] for turns in rounds]
@@ -259,8 +264,8 @@ def report(
     )  # fmt: skip
     compiler = COMMANDS[language][0]
     print(f"\n## Judging {'C++' if language is Language.CPP else 'C'} against a plain pool\n\n{machine}\n\n"
-          f"`python benchmarks/cpp.py --language {language} --rounds {len(rounds)}`: {PROGRAMS} programs, five blocks "
-          f"of includes, {PROGRAMS // BROKEN_EVERY} that do not compile, {WORKERS} workers. "
+          f"`python benchmarks/cpp.py --language {language} --rounds {len(rounds)}`: {count} programs, five blocks "
+          f"of includes, {count // BROKEN_EVERY} that do not compile, {WORKERS} workers. "
           f"**{differing} verdicts differ.** Medians (least to most of {len(rounds)} rounds).\n")  # fmt: skip
     print("| | elapsed, s | of the pool's | CPU time, s | of the pool's |\n|---|---|---|---|---|")
     print(f"| {compiler} pool, no sandbox | {spread([t.wall for t in plain], 1)} | 1 | "
@@ -271,9 +276,9 @@ def report(
         cpus = [p.cpu / t.cpu for p, t in zip(plain, turns, strict=True)]
         print(f"| halo-forge, {name} | {spread([t.wall for t in turns], 1)} | {spread(walls)}x | "
               f"{spread([t.cpu for t in turns], 1)} | {spread(cpus)}x |")  # fmt: skip
-    compiling = statistics.median(compiling for compiling, _ in meters) / PROGRAMS * 1000
-    running = statistics.median(running for _, running in meters) / PROGRAMS * 1000
-    whole = statistics.median(turns[1].cpu for turns in rounds) / PROGRAMS * 1000
+    compiling = statistics.median(compiling for compiling, _ in meters) / count * 1000
+    running = statistics.median(running for _, running in meters) / count * 1000
+    whole = statistics.median(turns[1].cpu for turns in rounds) / count * 1000
     work = compiling + running
     print(f"\nProcessor time of one program with its block cached: {whole:.0f} ms, of which {compiling:.0f} ms are the "
           f"compiler, assembler and linker, {running:.0f} ms the program, and {whole - work:.0f} ms two sandboxes "

@@ -8,6 +8,7 @@ LiveCodeBench problems. Each rate is taken as the model's true chance, and every
 
 from __future__ import annotations
 
+import argparse
 import json
 import sys
 from pathlib import Path
@@ -21,10 +22,9 @@ from halo_forge.comparison.interim import Conclusion, Question
 from support.deciding import drawn, last_look
 
 SAMPLES = 20
-AGAINST_ITSELF = 500
 
 
-def main(file: Path) -> None:
+def main(file: Path, against_itself: int) -> None:
     rates: dict[str, dict[str, float]] = {}
     for row in map(json.loads, file.read_text().splitlines()):
         rates.setdefault(row["model"], {})[row["example_id"]] = row["pass1"]
@@ -52,7 +52,7 @@ def main(file: Path) -> None:
             f"1/{1 / np.median(shares[these]):.1f} |"
         )
     for margin in (None, 3):
-        ends = [decided(i, i, Question.of(None, margin)) for i in rng.integers(len(models), size=AGAINST_ITSELF)]
+        ends = [decided(i, i, Question.of(None, margin)) for i in rng.integers(len(models), size=against_itself)]
         findings, shares, _ = map(np.array, zip(*ends, strict=True))
         told_apart = np.isin(findings, [Conclusion.BETTER, Conclusion.WORSE]).mean()
         print(
@@ -63,4 +63,7 @@ def main(file: Path) -> None:
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]))
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("file", type=Path)
+    parser.add_argument("--against-itself", type=int, default=500, metavar="N", help="decisions between equal models")
+    main(**vars(parser.parse_args()))

@@ -8,16 +8,16 @@ once, so a simulated task stands for a pool of episodes, from which both variant
 
 from __future__ import annotations
 
+import argparse
 import json
 import random
-import sys
 from collections import defaultdict
 from pathlib import Path
 
 from halo_forge.comparison import side_by_side
 from halo_forge.results.schema import Effort, ProblemCount, Result
 
-SIMULATIONS, TASKS, NEIGHBOURS = 2000, 40, 50
+TASKS, NEIGHBOURS = 40, 50
 
 
 def episode(folder: Path, file: Path) -> ProblemCount:
@@ -33,9 +33,9 @@ def episode(folder: Path, file: Path) -> ProblemCount:
     return ProblemCount(n=1, c=int(report.exists() and json.loads(report.read_bytes())["resolved"]), effort=effort)
 
 
-def simulate(title: str, pools: list[list[ProblemCount]]) -> None:
+def simulate(simulations: int, title: str, pools: list[list[ProblemCount]]) -> None:
     draw, in_effort, in_anything = random.Random(0), 0, 0
-    for _ in range(SIMULATIONS):
+    for _ in range(simulations):
         tasks = draw.choices(pools, [len(pool) for pool in pools], k=TASKS)
         variants = [{str(number): draw.choice(pool) for number, pool in enumerate(tasks)} for _ in "ab"]
         results = [Result(path=name, pass_at_k={}, problems=one) for name, one in zip("ab", variants, strict=True)]
@@ -44,20 +44,28 @@ def simulate(title: str, pools: list[list[ProblemCount]]) -> None:
         differs = any(change.distinguishable for change in pair.effort)
         in_effort += differs
         in_anything += differs or bool(pair.distinguishable)
-    print(f"{title}: {in_effort / SIMULATIONS:.2%} in effort, {in_anything / SIMULATIONS:.2%} in effort or score")
+    print(f"{title}: {in_effort / simulations:.2%} in effort, {in_anything / simulations:.2%} in effort or score")
 
 
 def main() -> None:
-    folder = Path(sys.argv[1])
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("folder", type=Path)
+    parser.add_argument("--simulations", type=int, default=2000)
+    options = parser.parse_args()
+    folder = options.folder
     episodes = {file.parent.name: episode(folder, file) for file in sorted(folder.glob("trajs/*/*.traj.json"))}
 
     by_repository = defaultdict(list)
     for name, one in episodes.items():
         by_repository[name.partition("__")[0]].append(one)
-    simulate("episodes of one repository", list(by_repository.values()))
+    simulate(options.simulations, "episodes of one repository", list(by_repository.values()))
 
     by_cost = sorted(episodes.values(), key=lambda one: (one.effort and one.effort.cost) or 0)
-    simulate("episodes of similar cost", [by_cost[at : at + NEIGHBOURS] for at in range(0, len(by_cost), NEIGHBOURS)])
+    simulate(
+        options.simulations,
+        "episodes of similar cost",
+        [by_cost[at : at + NEIGHBOURS] for at in range(0, len(by_cost), NEIGHBOURS)],
+    )
 
 
 if __name__ == "__main__":

@@ -47,7 +47,7 @@ def company(processes: int, threads: int) -> Iterator[None]:
 def cost_pct(seconds: float) -> tuple[float, float]:
     """CPU time of the sampler's thread by wall time, in percent, and how often it looked a minute."""
     with TemporaryDirectory() as folder, RunStore.open(Path(folder, "x.json"), {"a": 1}) as store:
-        with measure_hardware(store, enabled=True):
+        with measure_hardware(store):
             (thread,) = (thread for thread in threading.enumerate() if thread.name == "hardware")
             started, before_s = time.monotonic(), _cpu_s(thread)
             time.sleep(seconds)

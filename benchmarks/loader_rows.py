@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import json
 import os
 import subprocess
@@ -9,7 +10,6 @@ import sys
 import tempfile
 from pathlib import Path
 
-ROWS = 100_000
 LOADER = "import json\n\ndef problems():\n    return map(json.loads, open('rows.jsonl'))\n"
 MEASURE = """
 import resource, sys, time
@@ -29,10 +29,14 @@ def row(number: int) -> dict[str, object]:
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--rows", type=int, default=100_000)
+    rows = parser.parse_args().rows
+
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "load.py").write_text(LOADER)
         with Path(folder, "rows.jsonl").open("w") as file:
-            file.writelines(json.dumps(row(number)) + "\n" for number in range(ROWS))
+            file.writelines(json.dumps(row(number)) + "\n" for number in range(rows))
 
         environment = os.environ | {"XDG_CACHE_HOME": folder}
         for name in ("rows.jsonl", "load.py"):

@@ -72,6 +72,7 @@ def judged_ms(verifier: Verifier, language: Language, source: str, number: int) 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--times", type=int, default=20, help="verdicts of each kind")
+    parser.add_argument("--language", type=Language, nargs="+", default=list(Language), help="only these")
     options = parser.parse_args()
     load = os.getloadavg()[0]
     rows = []
@@ -80,7 +81,7 @@ def main() -> None:
         strict = Metered(stack.enter_context(closing(open_sandbox())))
         fresh = Metered(stack.enter_context(closing(open_sandbox())), afresh=True)
         shops = [JudgeContext(sandbox, Limits()) for sandbox in (none, strict, fresh)]
-        for name, language, source in programs():
+        for name, language, source in (one for one in programs() if one[1] in options.language):
             verifiers = [open_verifier(name, shop) for shop in shops]
             try:
                 for verifier in verifiers:

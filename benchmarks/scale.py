@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import math
 import os
 import platform
 import statistics
@@ -30,9 +31,7 @@ from halo_forge import __version__
 from halo_forge.judge.client import default_workers
 from halo_forge.metrics import g_pass_at_k, mean_of, mean_pass_at_k, mean_rate, pass_hat_k
 
-METRICS_SAMPLES = 1_000_000
-LEFT = 1_000  # samples that the stopped run has not judged
-RESUMES = 5  # one alone varies by a third on a shared machine
+LEFT_SHARE = 0.01  # of the samples, which the stopped run has not judged
 LOOK_S = 0.005
 ANSWER = """Here is a function that does it:
 
@@ -133,7 +132,7 @@ class Place:
         """Leave what a run leaves that was killed before its last samples."""
         path = self.directory / f"{name}.result.samples.jsonl"
         lines = path.read_bytes().splitlines(keepends=True)
-        path.write_bytes(b"".join(lines[:-LEFT]))
+        path.write_bytes(b"".join(lines[: -math.ceil(LEFT_SHARE * len(lines))]))
         path.with_name(f"{name}.result.json").unlink()
 
 
@@ -171,9 +170,9 @@ def _cpu_s(pid: int) -> float:
     return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
-def metrics_s(problems: int) -> float:
-    """Seconds of every metric of a report, of a million samples of so many problems."""
-    n = METRICS_SAMPLES // problems
+def metrics_s(samples: int, problems: int) -> float:
+    """Seconds of every metric of a report, for so many samples of so many problems."""
+    n = samples // problems
     counts = [(n, number * 7919 % (n + 1)) for number in range(problems)]
     began = time.perf_counter()
     mean_rate(counts)
@@ -189,6 +188,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--problems", type=int, default=1_000)
     parser.add_argument("--samples", type=int, default=100, help="of each problem")
+    parser.add_argument("--resumes", type=int, default=5, help="one alone varies by a third on a shared machine")
     options = parser.parse_args()
     total, load = options.problems * options.samples, os.getloadavg()[0]
     rows = []
@@ -201,7 +201,7 @@ def main() -> None:
         ):
             whole = place.score(name, verifier)
             resumed = []
-            for _ in range(RESUMES):
+            for _ in range(options.resumes):
                 place.stop_before_the_end(name)
                 resumed.append(place.score(name, verifier))
             rows.append((words, whole, resumed))
@@ -209,8 +209,8 @@ def main() -> None:
           f"Python {platform.python_version()} · halo-forge {__version__} · load average when it began {load:.1f}\n\n"
           f"`python benchmarks/scale.py --problems {options.problems} --samples {options.samples}`. Memory is the "
           f"largest resident size of the command's own process. Resuming is from the start "
-          f"of the command, with {total - LEFT} samples judged, to the first new verdict. "
-          f"It is the median (least to most) of {RESUMES} times.\n")  # fmt: skip
+          f"of the command, with {total - math.ceil(LEFT_SHARE * total)} samples judged, to the first new verdict. "
+          f"It is the median (least to most) of {options.resumes} times.\n")  # fmt: skip
     print("| programs | whole run, s | samples/s | peak memory, MB | resuming, s | CPU, s | peak memory, MB |")
     print("|---|---|---|---|---|---|---|")
     for words, whole, resumed in rows:
@@ -219,10 +219,11 @@ def main() -> None:
               f"| {statistics.median(waits):.2f} ({min(waits):.2f} to {max(waits):.2f}) "
               f"| {statistics.median(one.first_cpu_s for one in resumed):.2f} "
               f"| {max(one.peak_mb for one in resumed):.0f} |")  # fmt: skip
-    seconds = {problems: metrics_s(problems) for problems in (1_000, 100_000, 1_000_000)}
+    many = 10 * total
+    seconds = {problems: metrics_s(many, problems) for problems in (many // 1000, many // 10, many)}
     listed = ", ".join(f"{taken:.2f} s of {problems} problems" for problems, taken in seconds.items())
     print(f"\nMetrics (pass@k, pass^k and G-Pass@k for k = 1, 10, 100, and a rate, with their intervals) of "
-          f"{METRICS_SAMPLES} samples: {listed}.")  # fmt: skip
+          f"{many} samples: {listed}.")  # fmt: skip
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ Each kind of test has six problems with 16 right answers. Converting the rows, w
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import os
 import subprocess
@@ -41,8 +42,12 @@ def measure(megabytes: float, *, are_calls: bool) -> str:
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--megabytes", type=float, nargs="+", default=[0.5, 5], help="of the tests of a problem")
+    sizes = parser.parse_args().megabytes
+
     for kind in ("standard input", "calls"):
-        for megabytes in (0.5, 5):
+        for megabytes in sizes:
             with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
                 print(f"{kind}, {megabytes} MB: {measure(megabytes, are_calls=kind == 'calls')}", flush=True)
 

@@ -5,6 +5,8 @@ python benchmarks/tries.py
 
 from __future__ import annotations
 
+import argparse
+
 import numpy as np
 
 from halo_forge.comparison.margin import margin_interval
@@ -13,7 +15,6 @@ from halo_forge.metrics import mean_pass_at_k, pass_at_k
 from halo_forge.results.schema import ProblemCount, TryCount
 from halo_forge.results.tries import counts_after
 
-RUNS = 1000
 # Problems, samples, the beta distribution of a problem's chance p, the chance of a repair as a + b * p, the share of
 # problems that are always repaired, and the share of second tries without a verdict.
 SETTINGS = (
@@ -27,7 +28,7 @@ SETTINGS = (
 
 
 def simulate(
-    problems: int, n: int, beta: tuple[float, float], repair: tuple[float, float], always: float, lost: float
+    runs: int, problems: int, n: int, beta: tuple[float, float], repair: tuple[float, float], always: float, lost: float
 ) -> str:
     """A line of the table."""
     random = np.random.default_rng(0)
@@ -35,7 +36,7 @@ def simulate(
     after = always + (1 - always) * (mean + repair[0] * (1 - mean) + repair[1] * (mean - square))
     gain = after - (2 * mean - square)
     found = []
-    for _ in range(RUNS):
+    for _ in range(runs):
         p = random.beta(*beta, problems)
         first = random.binomial(n, p)
         judged = random.binomial(n - first, 1 - lost)
@@ -59,7 +60,11 @@ def simulate(
 
 
 if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--runs", type=int, default=1000)
+    runs = parser.parse_args().runs
+
     print("| samples | no verdict | rate | gain (pts) | bias (pts) | rate covered | gain covered | by paired t |")
     print("|---" * 8 + "|")
     for setting in SETTINGS:
-        print(simulate(*setting), flush=True)
+        print(simulate(runs, *setting), flush=True)

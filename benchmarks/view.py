@@ -25,7 +25,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import replace
+from dataclasses import asdict, replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -55,7 +55,6 @@ COMMAND = re.compile(r"```bash\s*\n(.*?)\n```", re.DOTALL)
 EXIT_CODE = re.compile(r"<returncode>(-?\d+)</returncode>")
 SEARCHES = ("RecursionError", "no such text anywhere", "reproduce")  # in few episodes, in none, and in most
 LANES = 8
-WATCHED_S = 120
 ENDINGS = {"Submitted": Ending.FINISHED, "LimitsExceeded": Ending.COST_LIMIT}
 
 
@@ -230,12 +229,12 @@ def measure_reading(tab: Page, result: Path) -> None:
         print(f"  peak memory of the server: {peak_mb(server):.0f} MB")
 
 
-def measure_watching(tab: Page, result: Path) -> None:
+def measure_watching(tab: Page, result: Path, watched_s: int) -> None:
     """Watch a run that has the episodes of `result`, and gets a step each second and a verdict every ten seconds."""
     finished = RunFiles.of(result)
     run = json.loads(result.read_bytes())
     long_ones = (one for one in read_samples_file(finished.samples) if len(one.sample.episode.steps) > 40)
-    playing = list(islice(long_ones, LANES + WATCHED_S // 10))
+    playing = list(islice(long_ones, LANES + watched_s // 10))
     problems = [Problem(f"live-{number}", "", Language.PYTHON) for number in range(len(playing))]
     facts = [*(ProblemFacts(name, "") for name in run["problems"]), *map(ProblemFacts.of, problems)]
     with tempfile.TemporaryDirectory(dir=result.parent) as directory:
@@ -243,13 +242,13 @@ def measure_watching(tab: Page, result: Path) -> None:
         shutil.copy(finished.samples, files.samples)
         shutil.copy(finished.problems, files.problems)
         files.run.write_text("{}")
-        files.pending.write_bytes(PendingResult(run["run"], tuple(facts), len(facts)).encode())
+        files.pending.write_bytes(encode_line(asdict(PendingResult(run["run"], tuple(facts), len(facts)))))
         held, log, steps = lock(files.run), StepLog(files.steps, lambda key: False), Counter[int]()
         with viewing(files.result) as (server, address), files.samples.open("ab", buffering=0) as samples:
             tab.goto(address)
             tab.locator("table.episodes tbody tr").first.wait_for()
             started, of_server, of_browser = time.monotonic(), cpu_s(server), browser_cpu_s()
-            for second in range(1, WATCHED_S + 1):
+            for second in range(1, watched_s + 1):
                 lane = second // 10 + second % LANES
                 log.add(problems[lane], 0, steps[lane], playing[lane].sample.episode.steps[steps[lane]])
                 steps[lane] += 1
@@ -270,12 +269,14 @@ def main() -> None:
     parser.add_argument("results", type=Path)
     parser.add_argument("--keep", type=Path, help="write the results here, and use those that are there")
     parser.add_argument("--only", choices=["facts", "server", "reading"])
+    parser.add_argument("--prompts", default="swe-bench-verified", help="the problems that RESULTS has")
+    parser.add_argument("--watch", type=int, default=120, metavar="SECONDS", help="how long to watch a running run")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
         folder = given.keep or Path(directory)
         outputs = {copies: folder / f"times-{copies}" / "published.json" for copies in (1, 10)}
         if given.only in (None, "facts") or not all(output.exists() for output in outputs.values()):
-            problems = load_problems("swe-bench-verified", None)
+            problems = load_problems(given.prompts, None)
             judged = [judged_of(given.results, problem.id) for problem in problems.problems]
             print_facts(problems, judged)
             for copies, output in outputs.items():
@@ -289,10 +290,10 @@ def main() -> None:
             tab = browser.new_page()
             tab.set_default_timeout(120_000)
             for copies, output in outputs.items():
-                print(f"{500 * copies:,} episodes, {RunFiles.of(output).samples.stat().st_size / 1e6:.0f} MB")
+                print(f"{copies} times each episode, {RunFiles.of(output).samples.stat().st_size / 1e6:.0f} MB")
                 measure_reading(tab, output)
                 if given.only != "reading":
-                    measure_watching(tab, output)
+                    measure_watching(tab, output, given.watch)
 
 
 if __name__ == "__main__":

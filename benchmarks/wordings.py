@@ -56,12 +56,15 @@ def main() -> None:
     parser.add_argument("model")
     parser.add_argument("part")
     parser.add_argument("candidates", nargs="*", default=list(CANDIDATES))
+    parser.add_argument("--limit", type=int, help="only the first problems")
+    parser.add_argument("--max-tokens", type=int)
     arguments = parser.parse_args()
-    rows = problems_of(arguments.part)
+    rows = problems_of(arguments.part)[: arguments.limit]
+    settings = {} if arguments.max_tokens is None else {"max_tokens": arguments.max_tokens}
     print("| wording | solved | tokens |\n|---|--:|--:|")
     for name in arguments.candidates:
         with tempfile.TemporaryDirectory() as folder, mock.patch.object(prompts, "COMPLETE_FUNCTION", CANDIDATES[name]):
-            spec = RunSpec(model=arguments.model, prompts=rows, greedy=True, output=f"{folder}/result.json")
+            spec = RunSpec(model=arguments.model, prompts=rows, greedy=True, output=f"{folder}/result.json", **settings)
             result = execute(spec, lambda _event: None, threading.Event())
         solved = sum(count.c for count in result.problems.values())
         print(f"| {name} | {solved} of {len(rows)} | {result.tokens.completion} |", flush=True)

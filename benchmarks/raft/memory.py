@@ -49,7 +49,7 @@ def mixed(peer: str) -> None:
 
 
 def estimate(hub_id: str, lengths: list[int]) -> None:
-    base = fetch(hub_id)
+    base = Path(hub_id) if os.path.isdir(hub_id) else fetch(hub_id)
     for length in lengths:
         planned = TrainingMemory(describe_base(base), Device.of(this_machine()), TrainSettings()).expected(length)
         peak, _, _ = measure([sys.executable, *TRAINER], base, [length], steps=1)

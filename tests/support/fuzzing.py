@@ -1,6 +1,6 @@
 """What has to come of any text and any file, as targets for fuzzing.
 
-Property tests try each for a moment, ``benchmarks/fuzz.py`` for as long as one likes. A mistake of the user is a
+Property tests try each for a moment, and ``tests/property/test_fuzz.py`` for longer. A mistake of the user is a
 `UserError` of the promised class, one line of text; on the command line it is one ``error:`` line and exit status 2.
 """
 

@@ -1,0 +1,180 @@
+"""The scripts in benchmarks/: a page cites each, and each still runs. At these sizes their figures mean nothing."""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from tools.manual import links
+
+from e2e.conftest import HALO_FORGE
+
+ROOT = Path(__file__).parents[2]
+FOLDER = ROOT / "benchmarks"
+SCRIPTS = {file.relative_to(FOLDER).as_posix(): file for file in sorted(FOLDER.rglob("*.py"))}
+
+# The arguments for a tiny size. `inputs` writes the files, and a name in braces is a fixture or one of `PATHS`.
+TINY = {
+    "after_code.py": "{model_directory}/tokenizer.json problems.jsonl answers.jsonl",
+    "agent_grpo.py": "--steps 1 --seeds 1",
+    "agent_programs.py": "overhead",
+    "busy.py": "--samples 1 --busy 1 --rounds 1",
+    "checkpoints.py": "cache {small_directory}/config.json",
+    "cluster.py": "--rounds 1 --short 2 --long 200 --many 1000 1000",
+    "compare.py": "--results 2 --problems 10 --samples 2 --repeat 1",
+    "confined_cost.py": "episodes --count 1",
+    "cpp.py": "--language c --programs 5 --rounds 1",
+    "cpp_answers.py": "cpp-answers.jsonl cpp-problems.jsonl",
+    "decide.py": "rates.jsonl --against-itself 2",
+    "effort.py": "published --simulations 2",
+    "engines.py": "{small_directory} --engine transformers --dtype float32 --samples 1 --plain-samples 1 --tokens 2 "
+    "--rounds 1",
+    "hardware.py": "--seconds 0.2",
+    "html_report.py": "--samples 1 --repeat 1",
+    "humaneval.py": "--times 1 --rounds 1 --sandboxes",
+    "judge.py": "--answers 4 --rounds 1 --callers 2",
+    "llama_cpp.py": "generate 1",
+    "load.py": "--samples 4 --limit 0.5 --busy 1",
+    "loader_rows.py": "--rows 10",
+    "many_tests.py": "--tests 2 --answers 1 --rounds 1",
+    "overhead.py": "--times 2 --language python c",
+    "raft/go_table.py": "run/baseline.json run",
+    "raft/interrupted.py": "first second --kills 1 -- --model {small_directory} --prompts composed:20 --cycles 1 "
+    "--references all --train-samples 1 --samples 1 --max-tokens 2",
+    "raft/many_problems.py": "20",
+    "raft/memory.py": "estimate {small_directory} 16",
+    "raft/merging.py": "{small_directory}",
+    "raft/scripted_teacher.py": "composed:2 --port 0 true",
+    "raft/table.py": "{here}/kept=run",  # a name that is a path keeps the copy out of benchmarks/
+    "real_sizes.py": "rows {source} rewards",
+    "releases.py": "{program} answers.jsonl problems.jsonl",
+    "replicas.py": "2",
+    "scale.py": "--problems 10 --samples 10 --resumes 1",
+    "serial_share.py": "--megabytes 0.001",
+    "step_cost.py": "--episodes 1 --steps 2 --rounds 1",
+    "streams.py": "--streams 2 --tokens 2 --gap 0",
+    "time_limit.py": "leaderboards.json --runs 20",
+    "tries.py": "--runs 1",
+    "view.py": "published --prompts problems.jsonl --only server --watch 1",
+    "wordings.py": "{small_file} choose --limit 1 --max-tokens 2",
+    "workspace_cost.py": "run",
+}
+LACKING = {
+    "exercism.py": "a download of Aider's polyglot set",
+    "llama_server.py": "llama-server and llama-batched-bench",
+    "protocols.py": "EvalPlus or lm-evaluation-harness",
+    "replay_agent.py": "a download of SWE-bench",
+    "swe_bench.py": "a download of SWE-bench",
+    "verifiers_client.py": "the library verifiers",
+    "whole_job.py": "llama-server, Inspect and lm-evaluation-harness",
+}
+PATHS = {"program": HALO_FORGE, "source": ROOT / "src"}
+PACKAGES = {"cluster.py": "ray", "protocols.py": "transformers"} | dict.fromkeys(
+    ("agent_grpo.py", "raft/interrupted.py", "raft/many_problems.py", "raft/memory.py"), "trl"
+)
+WITH_GOALS = ("busy.py", "compare.py", "hardware.py", "html_report.py")  # they exit with 1 if a speed is missed
+
+
+def cited() -> set[str]:
+    """The scripts that a page names. Pages for users have files of their own, so there the folder has to be named."""
+    names: set[str] = set()
+    for page in links.pages(ROOT):
+        text = page.read_text(encoding="utf-8")
+        names.update(re.findall(r"benchmarks/([\w/]+\.py)", text))
+        if page.parent.name in ("benchmarks", "raft", "internals") and page != FOLDER / "README.md":
+            prefix = "raft/" if page.parent.name == "raft" else ""
+            names.update({prefix + name for name in re.findall(r"[`\[](\w+\.py)", text)} & SCRIPTS.keys())
+    return names
+
+
+def used_by(name: str) -> set[str]:
+    """The scripts that one imports or starts."""
+    found = re.findall(r'^(?:from|import) (\w+)|"(\w+)\.py"', SCRIPTS[name].read_text(encoding="utf-8"), re.MULTILINE)
+    return {f"{imported or started}.py" for imported, started in found} & SCRIPTS.keys()
+
+
+@pytest.mark.smoke
+def test_every_script_is_cited_or_used_by_a_cited_one() -> None:
+    names = cited()
+    assert names - SCRIPTS.keys() == set()
+    assert SCRIPTS.keys() - names.union(*map(used_by, names)) == set(), "cite these in a page, or delete them"
+    assert names - TINY.keys() - LACKING.keys() == set(), "give these a tiny size"
+
+
+def write(file: Path, *rows: object) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text("".join(json.dumps(row) + "\n" for row in rows))
+
+
+def write_trajectory(folder: Path, name: str, *, is_resolved: bool) -> None:
+    """An episode as mini-swe-agent 1 publishes it, with the report of SWE-bench's grader."""
+    messages: list[dict[str, object]] = [{"role": "system", "content": "Work."}, {"role": "user", "content": "Fix it."}]
+    output = "reproduce" if is_resolved else "reproduce RecursionError"  # each search of view.py finds other episodes
+    for step in range(41):  # view.py watches episodes of more than 40 steps
+        usage = {"prompt_tokens": 10 + len(name) + is_resolved, "completion_tokens": 5 + is_resolved}
+        response = {"choices": [{"message": {}}], "usage": usage, "created": step}
+        messages.append({"role": "assistant", "content": "```bash\nls\n```", "extra": {"response": response}})
+        messages.append({"role": "user", "content": f"<returncode>0</returncode> {output}"})
+    info = {"exit_status": "Submitted", "submission": "", "model_stats": {"instance_cost": 1 + is_resolved}}
+    write(folder / f"trajs/{name}/{name}.traj.json", {"messages": messages, "info": info})
+
+    tests = {kind: {"success": ["test"], "failure": []} for kind in ("FAIL_TO_PASS", "PASS_TO_PASS")}
+    write(folder / f"logs/{name}/report.json", {"resolved": is_resolved, "patch_exists": False, "tests_status": tests})
+
+
+@pytest.fixture
+def inputs(tmp_path: Path) -> Path:
+    """A folder with made-up files in the formats of the published data that the scripts read."""
+    draw, names = random.Random(0), [f"p{number}" for number in range(10)]
+    problem = {"prompt": "Write f() in Python.", "tests": "assert f() == 1"}
+    write(tmp_path / "problems.jsonl", *({"id": name, **problem} for name in names))
+    write(tmp_path / "answers.jsonl", *({"problem_id": name, "text": "def f(): return 1"} for name in names))
+    for number, name in enumerate(names):
+        write_trajectory(tmp_path / "published", name, is_resolved=number % 2 == 0)
+
+    tests = "#include <cassert>\nint main() { assert(f() == 1); }"
+    write(tmp_path / "cpp-problems.jsonl", {"id": "f", "prompt": "Write f().", "language": "cpp", "tests": tests})
+    write(tmp_path / "cpp-answers.jsonl", {"task_id": "f", "solution": "int f() { return 1; }"})
+
+    rates = ((rate, number) for rate in (0.3, 0.31, 0.34, 0.5) for number in range(64))
+    write(tmp_path / "rates.jsonl", *({"model": str(rate), "example_id": n, "pass1": rate} for rate, n in rates))
+    details = [{f"i{n}": {"cost": 1, "resolved": draw.random() < 0.5} for n in range(500)} for _ in range(2)]
+    results = [{"folder": str(number), "per_instance_details": one} for number, one in enumerate(details)]
+    write(tmp_path / "leaderboards.json", {"leaderboards": [{"results": results}]})
+
+    ids = [f"{part}/{number}" for part in ("MBGP", "easy-go") for number in range(8)]
+    for arm in ("baseline", "sham", "final"):
+        samples = ({"problem_id": name, "compiled": draw.random() < 0.5, "passed": draw.random() < 0.5} for name in ids)
+        write(tmp_path / f"run/{arm}.samples.jsonl", *samples)
+    (tmp_path / "run/summary.json").write_bytes((FOLDER / "raft/go-seed-1.json").read_bytes())
+    return tmp_path
+
+
+def case(name: str) -> object:
+    package = PACKAGES.get(name, "transformers" if "_directory}" in TINY.get(name, "") else None)
+    return pytest.param(name, marks=[] if package is None else [pytest.mark.engines(package)])
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("name", [case(name) for name in sorted(TINY | LACKING)])
+def test_a_script_runs_at_a_tiny_size(name: str, inputs: Path, request: pytest.FixtureRequest) -> None:
+    paths = {**PATHS, "here": inputs}
+    words = [
+        re.sub(r"\{(\w+)\}", lambda found: str(paths.get(found[1]) or request.getfixturevalue(found[1])), word)
+        for word in shlex.split(TINY.get(name, "--help"))
+    ]
+    search_path = os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), str(ROOT / "tests")]))
+    command, environment = [sys.executable, str(SCRIPTS[name]), *words], os.environ | {"PYTHONPATH": search_path}
+    done = subprocess.run(command, cwd=inputs, env=environment, capture_output=True, text=True, check=False)
+
+    has_missed_a_goal = name in WITH_GOALS and done.returncode == 1 and "|" in done.stdout
+    assert done.returncode == 0 or (has_missed_a_goal and "Traceback" not in done.stderr), done.stdout + done.stderr
+    if name in LACKING:
+        pytest.skip(f"the benchmark needs {LACKING[name]}")
