@@ -39,6 +39,7 @@ from halo_forge.report.numbers import format_points
 from halo_forge.report.ranking_summary import ScoreLine, compared_lines, practical_lines, scope, score_lines
 from halo_forge.report.ranking_text import shows_differences
 from halo_forge.report.resource_text import (
+    amounts_line,
     differs_clearly,
     main_trade_offs,
     resource_legend,
@@ -65,8 +66,7 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     pair = _pair_to_detail(comparison) if has_pair else None
     return paragraphs(
         gate_texts(comparison) or _heading(comparison),
-        _ranking_tables(comparison, console)
-        or fitted_tables(comparison_table(comparison), console, optional=() if is_verbose() else _COST_COLUMNS),
+        _ranking_tables(comparison, console) or _full_table(comparison, console),
         fitted_tables(endings_table(comparison), console),
         compared_lines(comparison, has_endings=True),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
@@ -101,6 +101,22 @@ def _heading(compared: Comparison | Leaderboard) -> Iterator[RenderableType]:
     yield from map(Text, practical_lines(compared))
     if compared.ranking and (isinstance(compared, Leaderboard) or not shows_differences(compared)):
         yield Text(scope(compared), "dim")
+
+
+def _full_table(comparison: Comparison, console: Console) -> Sequence[RenderableType]:
+    """The table with all rates. For two models, a rate that does not fit gets a line instead of a second table."""
+    rows = comparison_table(comparison)
+    tables = fitted_tables(rows, console, optional=() if is_verbose() else _COST_COLUMNS)
+    if len(rows) != 2 or is_verbose():
+        return tables
+
+    def line(title: str) -> Text:
+        cells = ((row["model"].value, row[title]) for row in rows)
+        parts = (f"{cell.value}{f' ({cell.below})' if cell.below else ''} for {name}" for name, cell in cells)
+        return Text(f"{title}: {', '.join(parts)}")
+
+    titles = (str(column.header) for table in tables[1:] for column in table.columns[1:])
+    return [tables[0], *(line(title) for title in titles if title not in _COST_COLUMNS)]
 
 
 def _ranking_tables(compared: Comparison | Leaderboard, console: Console) -> Sequence[RenderableType]:
@@ -142,9 +158,14 @@ def paragraphs(first: Iterable[RenderableType], *others: Iterable[RenderableType
 
 
 def resource_lines(compared: Comparison | Leaderboard, console: Console) -> list[RenderableType]:
-    """The table of size, memory, speed, energy and cost; nothing if the models hardly differ in them."""
+    """The table of size, memory, speed, energy and cost; nothing if the models hardly differ in them.
+
+    Two models get a line for each clear difference instead, so that their scores are in only one table.
+    """
     table = resource_table(compared)
     news = [item for item in shown_trade_offs(compared) if differs_clearly(item)]
+    if len(compared.models) == 2 and not is_verbose():
+        return [Text(amounts_line(item, compared.models)) for item in news]
     if not shows_differences(compared):  # the ranking has columns of its own
         units = {item.resource.unit for item in main_trade_offs(compared)}
         news = [item for item in news if item.resource.unit not in units]
