@@ -94,8 +94,8 @@ def estimate(work: Work, shape: ModelDescription, machine: Machine, trial: Train
     memory, device = plan.memory, plan.memory.device
     tokens = peak_tokens(length, settings.at_once)
     precision = f"{device.dtype}, with weights in 4 bits" if settings.load_in_4bit else device.dtype
-    least, expected = memory.needed(tokens, checkpointing=True, length=length), memory.expected(tokens, length)
-    peak = memory.peak_on_cpu(expected) if device.kind == "cpu" else expected
+    least = memory.needed(tokens, checkpointing=True, length=length)
+    expected = memory.peak_on_cpu(tokens, length) if device.kind == "cpu" else memory.expected(tokens, length)
     examples = f"for examples of {length:,} tokens in {precision}; {device.title} has {format_bytes(device.memory)}"
     if work.processes > 1:
         examples = (
@@ -114,7 +114,7 @@ def estimate(work: Work, shape: ModelDescription, machine: Machine, trial: Train
         generated_tokens=work.generated,
         trained_tokens=work.trained,
         seconds=_duration(work, plan, trial),
-        memory_bytes=Expected(peak, peak, examples + saving),
+        memory_bytes=Expected(expected, expected, examples + saving),
         disk_bytes=Expected(disk, disk, f"for {pluralise(work.disk.trainings, 'trained model')}{option}"),
         warnings=(*plan.obstacles, *plan.warnings, *_kernel_warnings(shape, device), *_idle_cards(work, plan, machine)),
         main_memory_bytes=Expected(plan.main_memory, plan.main_memory, main_memory) if machine.cards else None,

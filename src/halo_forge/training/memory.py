@@ -166,15 +166,19 @@ class TrainingMemory:
         is_short = fast - loaded > USABLE_MEMORY_SHARE * (self.device.memory - loaded)
         return self.needed(tokens, checkpointing=is_short or self.shards > 1, length=length)
 
-    def peak_on_cpu(self, training: int) -> int:
-        """The whole command's peak: its own process, and the `training` or else the check and the merge.
+    def peak_on_cpu(self, tokens: int, length: int) -> int:
+        """The whole command's peak: its own process, and the training or else the check and the merge.
 
-        Those hold the base model's mapped files beside a copy. If memory is short, the kernel drops mapped pages.
+        The weights' files are mapped, and count as free memory. So the trainer does without gradient checkpointing as
+        long as it can, above all for examples that are shorter than planned. The check holds those files beside a copy.
+        If memory is short, the kernel drops mapped pages.
         """
         shape = self.shape
+        training = self.needed(tokens, checkpointing=False, length=length)
         copy = 4 * shape.parameters if self.is_checked_in_float32 else shape.unpacked_bytes
         checking = _LIBRARY_BYTES + shape.unpacked_bytes + copy + self._merging_bytes
-        return max(training, int(min(_LIBRARY_BYTES + max(training, checking), self.device.memory)))
+        least = self.needed(tokens, checkpointing=True, length=length)
+        return max(least, int(min(_LIBRARY_BYTES + max(training, checking), self.device.memory)))
 
     def longest_example(self) -> int:
         """The tokens of the longest example that fits; 0 if none does."""

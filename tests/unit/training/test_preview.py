@@ -369,6 +369,14 @@ def test_the_memory_on_a_cpu_covers_the_merge(tmp_path: Path, has_bfloat16: bool
     assert copies < memory.high / QWEN3_8B.stored_bytes < copies + 1
 
 
+def test_a_cpu_is_not_expected_to_save_memory_that_it_has(tmp_path: Path) -> None:
+    """Examples that are shorter than planned need no gradient checkpointing, and can take all that is free."""
+    setup = set_up(tmp_path, max_tokens=1000)
+    work = expected_work(setup.plan, setup.parts.train, preview(setup), DiskNeeds(1, 1), 8192, thinks=False)
+    free = 42 * 10**9
+    assert estimate(work, QWEN3_8B, Machine((), free, True), FIGURES).memory_bytes.high == free
+
+
 def test_the_plan_is_one_table_of_phases_in_their_order(tmp_path: Path) -> None:
     table, _ = full_text(preview(set_up(tmp_path, control="sham", temperature=0))).split("\n\n")
     titles = [line.partition("  ")[0] for line in table.splitlines()[1:]]
