@@ -234,8 +234,9 @@ def _counted_part(work: RunWork, store: RunStore, done: WorkDone) -> tuple[Scope
 def _hand_over(result: Result, spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -> Result:
     """Write the result, and whatever else the user has asked for."""
     store, listener, problems = session.store, session.listener, work.judging.problems
+    advice = done.advice or session.hint
     result = deliver(
-        result, problems, store, listener, failure=done.failure, advice=session.hint, model_names=done.model_names
+        result, problems, store, listener, failure=done.failure, advice=advice, model_names=done.model_names
     )
     for note in done.notes:
         listener(note)

@@ -177,6 +177,7 @@ class UpdateWork(RunWork):
             caveats=caveats,
             notes=tuple(notes),
             has_time_limit=bool(self.earlier.ended_at_time_limit),
+            advice=None if all(map(store.has_answer, store.judged_keys)) else "repeat the command that made the run",
         )
 
     def adjusted(self, result: Result) -> Result:

@@ -69,6 +69,7 @@ class WorkDone:
         model_names: for SWE-bench predictions from a file, the model's name for each problem id.
         notes: shown after the result.
         has_time_limit: whether that is why samples may be missing.
+        advice: what to do about samples without a verdict, if resuming this work would not help.
     """
 
     model: ModelRecord
@@ -77,6 +78,7 @@ class WorkDone:
     model_names: Mapping[str, str] | None = None
     notes: tuple[Note, ...] = ()
     has_time_limit: bool = False
+    advice: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

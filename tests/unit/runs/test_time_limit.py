@@ -14,7 +14,7 @@ import pytest
 import halo_forge as hf
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.gate import GateOutcome, Rule
-from halo_forge.errors import Cancelled, TimeIsUp
+from halo_forge.errors import Cancelled, HaloForgeError, TimeIsUp
 from halo_forge.report.plan_text import full_text
 from halo_forge.results.companion_files import has_its_verdicts
 from halo_forge.results.find import load_results
@@ -229,6 +229,14 @@ def test_a_suite_ranks_at_its_limit_and_the_next_command_repeats_no_answer() -> 
         second = run_suite(read_suite(suite | {"max_time": "1h"}), ignore, threading.Event())
     assert [row.total for row in second.table.benchmarks["p"].rows] == [20, 20]
     assert (len(bad.asked), len(good.asked)) in ((20, 20), (20, 21))
+
+
+@pytest.mark.slow
+def test_a_suite_without_time_for_a_score_advises_more_time() -> None:
+    with serving(model(stalls=ORDER)) as server:
+        suite = suite_of([server.url], ["p.jsonl"], {"samples": 1, "max_time": "1s"})
+        message = refusal(run_suite, suite, ignore, threading.Event(), kind=HaloForgeError)
+    assert "the same command adds as much time again" in message
 
 
 @pytest.mark.slow

@@ -86,6 +86,20 @@ def test_an_update_leaves_the_result_as_it_is(
         assert read_json("r.json") == before
 
 
+def test_a_lost_sample_is_left_to_the_command_that_can_request_it() -> None:
+    def act(number: int, body: Body) -> Act:
+        is_lost = "Say ok, b" in prompt_of(body)
+        return error(400, "The prompt was rejected.") if is_lost else Act(answer(body, message={"content": RIGHT}))
+
+    write_problems("ab")
+    with serving(act) as server:
+        run(model=server.url, max_tokens=50, samples=1)
+    events: list[Any] = []
+    with update_spec(hf.load_result("r.json"), {"workers": 1, "rejudge": True}) as spec:
+        execute(spec, events.append, threading.Event())
+    assert events[-1].text.endswith("; repeat the command that made the run")
+
+
 def test_its_refusals_advise_only_its_own_options() -> None:
     write_problems("ab")
     write_answers(a=[RIGHT, RIGHT], b=[RIGHT, WRONG])

@@ -45,6 +45,7 @@ from halo_forge.types.events import (
 
 Cell = tuple[str, str]  # a model and a benchmark
 _INSTANT_S = 0.001  # a run without any time still reports what it has
+NO_TIME_FOR_A_SCORE = f"--max-time is over before its first {MIN_PROBLEMS} answers, which a score needs"
 
 
 class Cells:
@@ -122,7 +123,7 @@ class Cells:
         for cell in self._models.keys() - self._failures.keys():
             result = self._results.get(cell)
             if result is None and self._suite.max_seconds is not None:
-                self._fail(cell, f"--max-time is over before its first {MIN_PROBLEMS} answers, which a score needs")
+                self._fail(cell, NO_TIME_FOR_A_SCORE)
             elif result is not None and result.total_unscored:
                 self._fail(cell, _not_judged(result))
         results = {cell: self._results[cell] for cell in self._specs if cell in self._results}

@@ -30,7 +30,7 @@ from halo_forge.results.find import load_results, unfinished_run
 from halo_forge.results.revisions import has_other_revision, outdated_prompt_revision
 from halo_forge.results.schema import Result
 from halo_forge.runs.costs import total_text
-from halo_forge.runs.experiments.cells import Cell, Cells, complete_line, title_of
+from halo_forge.runs.experiments.cells import NO_TIME_FOR_A_SCORE, Cell, Cells, complete_line, title_of
 from halo_forge.runs.experiments.check import CheckedRuns, CheckRequest, check_in_child
 from halo_forge.runs.experiments.rounds import in_rounds
 from halo_forge.runs.experiments.suite_file import Suite, within
@@ -111,6 +111,8 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
 
     if not results:
         advice = "fix the causes above, and run the same command again" if failures else "its shard has no problem left"
+        if failures and set(failures.values()) == {NO_TIME_FOR_A_SCORE}:
+            advice = "the same command adds as much time again, and a lower --concurrency gives a score sooner"
         raise SuiteFailed(f"no run of the suite has a result; {advice}")
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
     failed = (f"{title_of(*cell)} failed: {why}" for cell, why in failures.items())

@@ -163,7 +163,8 @@ class Cycles:
         is_too_few = replace(self.plan.training, fits_batch=False).remedy(kept) is not None
         if is_too_few and (cause := mostly_cut(self.candidates(number))):
             too_few = f"{pluralise(kept, 'example is', 'examples are')} too few to learn from"
-            raise TrainingError(f"{too_few}, because {cause}; {higher_limit_advice(self.plan)}")
+            anyway = "to train on them all the same, give --epochs"
+            raise TrainingError(f"{too_few}, because {cause}; {higher_limit_advice(self.plan)}; {anyway}")
 
     def _advise_references(self, number: int) -> None:
         if self.plan.rules.references is not References.NONE or self.plan.settings.is_agent:
