@@ -161,7 +161,8 @@ class UpdateWork(RunWork):
 
     def complete(self, session: Session) -> WorkDone:
         store, counts = session.store, session.counts
-        unjudged = chain(store.lost(), store.waiting())
+        lost = store.lost()
+        unjudged = chain(lost, store.waiting())
         backlog = (stored for stored in unjudged if self.judgeable.has(stored.sample.key))
         with session.noting_kept_work(), session.monitor:
             judge_all(self.judging, store, counts, RemainingWork(backlog, None), session.listener, session.cancel)
@@ -177,7 +178,7 @@ class UpdateWork(RunWork):
             caveats=caveats,
             notes=tuple(notes),
             has_time_limit=bool(self.earlier.ended_at_time_limit),
-            advice=None if all(map(store.has_answer, store.judged_keys)) else "repeat the command that made the run",
+            advice="repeat the command that made the run" if lost else None,
         )
 
     def adjusted(self, result: Result) -> Result:

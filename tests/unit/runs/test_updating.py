@@ -86,7 +86,8 @@ def test_an_update_leaves_the_result_as_it_is(
         assert read_json("r.json") == before
 
 
-def test_a_lost_sample_is_left_to_the_command_that_can_request_it() -> None:
+@pytest.mark.parametrize("rejudge", [False, True])
+def test_a_lost_sample_is_left_to_the_command_that_can_request_it(rejudge: bool) -> None:
     def act(number: int, body: Body) -> Act:
         is_lost = "Say ok, b" in prompt_of(body)
         return error(400, "The prompt was rejected.") if is_lost else Act(answer(body, message={"content": RIGHT}))
@@ -95,7 +96,7 @@ def test_a_lost_sample_is_left_to_the_command_that_can_request_it() -> None:
     with serving(act) as server:
         run(model=server.url, max_tokens=50, samples=1)
     events: list[Any] = []
-    with update_spec(hf.load_result("r.json"), {"workers": 1, "rejudge": True}) as spec:
+    with update_spec(hf.load_result("r.json"), {"workers": 1, "rejudge": rejudge}) as spec:
         execute(spec, events.append, threading.Event())
     assert events[-1].text.endswith("; repeat the command that made the run")
 
