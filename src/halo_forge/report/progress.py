@@ -47,6 +47,7 @@ _LONGEST_NAME = 30
 _MAX_LISTED = 10  # episodes, or running answers
 _RESERVED_LINES = 14  # terminal lines for all but those lists; a view taller than the terminal can't be redrawn
 _MAX_ACTIVITIES = 3
+_NEGLIGIBLE_SHARE = 0.05  # of the judged samples
 
 
 class Display(Closeable):
@@ -214,8 +215,8 @@ def _status_rows(progress: Progress) -> Iterator[tuple[str, list[Text]]]:
         yield "NOT JUDGED", [Text(f"{pluralise(progress.unscored, 'sample')}, in no rate", "bold red")]
     if standing.pass_at_1.value is not None:
         problems = pluralise(standing.pass_at_1.problems, "problem")
-        caution = [Text("short episodes finish first")] if progress.playing else []
-        yield _rate_name(progress), [Text(_rate(progress)), Text(f"{problems} so far"), *caution]
+        parts = (_rate(progress), f"{problems} so far", _rate_caution(progress))
+        yield _rate_name(progress), [Text(part) for part in parts if part]
     if standing.outcomes:
         yield "outcomes", [Text(f"{number} {name}", OUTCOME_STYLES[name]) for name, number in standing.outcomes]
     if progress.endings:
@@ -273,10 +274,17 @@ def _rate_name(progress: Progress) -> str:
 
 
 def _rate(progress: Progress) -> str:
-    """pass@1 so far. While episodes are running there is no interval, because the finished ones are not typical."""
+    """pass@1 so far. It has no interval while the finished samples are not typical."""
     estimate = progress.standing.pass_at_1
     percent = format_percent(estimate)
-    return percent if estimate.low is None or progress.playing else f"{percent} ({format_interval(estimate)})"
+    return percent if estimate.low is None or _rate_caution(progress) else f"{percent} ({format_interval(estimate)})"
+
+
+def _rate_caution(progress: Progress) -> str | None:
+    """Wrong answers take longer, so the rate is too high until the running ones are only a small share."""
+    if progress.playing:
+        return "short episodes finish first"
+    return "short answers finish first" if len(progress.running) > _NEGLIGIBLE_SHARE * progress.judged else None
 
 
 def progress_line(progress: Progress) -> str:

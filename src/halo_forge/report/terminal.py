@@ -47,7 +47,7 @@ OUTCOME_MEANINGS = {
     Outcome.COMPILE_ERROR: "did not compile",
     Outcome.NO_CODE: "no code in the answer",
     Outcome.BAD_EDIT: "its edit could not be applied",
-    Outcome.JUDGE_ERROR: "NOT JUDGED: server, tests or judge failed; in no rate",
+    Outcome.JUDGE_ERROR: "NOT JUDGED: tests, judge, machine or server failed; in no rate",
 }
 OUTCOME_STYLES = dict.fromkeys(Outcome, "yellow") | {
     Outcome.ACCEPTED: "green",

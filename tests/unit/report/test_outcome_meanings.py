@@ -5,4 +5,4 @@ from halo_forge.types import Outcome
 
 
 def test_a_judge_error_may_be_the_fault_of_the_tests() -> None:
-    assert all(cause in OUTCOME_MEANINGS[Outcome.JUDGE_ERROR] for cause in ("tests", "judge", "machine"))
+    assert all(cause in OUTCOME_MEANINGS[Outcome.JUDGE_ERROR] for cause in ("tests", "judge", "machine", "server"))

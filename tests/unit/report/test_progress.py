@@ -143,6 +143,13 @@ def test_nothing_is_known_yet() -> None:
     assert [line.split()[0] for line in drawn(counts, 80)] == ["generated", "judged", "pace"]
 
 
+@pytest.mark.parametrize(("running", "is_typical"), [(1, True), (6, False)])
+def test_no_interval_while_many_answers_are_still_running(running: int, is_typical: bool) -> None:
+    counts = with_running(counted(mixed(), []), *[500] * running)
+    assert ("% to " in progress_line(counts.progress())) == is_typical
+    assert ("short answers finish first" in "".join(drawn(counts, 80))) != is_typical
+
+
 def test_a_line_for_no_terminal() -> None:
     counts = counted(mixed(), [])
     estimate = counts.interim_results().pass_at_1

@@ -37,7 +37,7 @@ from halo_forge.training.sft import (
 from halo_forge.training.sft_data import check_data
 from halo_forge.training.spec import RaftSpec, SftSpec, weight_type
 from halo_forge.types import PromptStyle
-from halo_forge.types.events import ignore
+from halo_forge.types.events import Note, ignore
 from support.rafting import QWEN3_8B
 
 PLAIN = {"model": "m", "data": "a.jsonl"}
@@ -372,6 +372,7 @@ def test_a_model_that_lost_its_record_is_kept_aside_with_its_export(
     monkeypatch.setattr(sft, "this_machine", lambda: Machine((), 1))
     for name in ("estimate", "model_bytes", "try_training", "gguf_file"):
         monkeypatch.setattr(sft, name, lambda *_: 9)
+    monkeypatch.setattr(sft, "first_estimate", lambda *_: Note(""))
     monkeypatch.setattr(Trainer, "train", train)
 
     unused: Any = object()
