@@ -171,27 +171,34 @@ REFUSED: dict[str, tuple[Callable[[Path], object], str]] = {
 }  # fmt: skip
 
 
+@pytest.fixture
+def without_converter(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """llama.cpp's converter is not installed, and its download fails."""
+
+    def download(*_: object) -> Path:
+        raise ModelError("no network")
+
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("halo_forge.models.gguf_export.tools.cached_directory", download)
+
+
+@pytest.mark.usefixtures("without_converter")
 @pytest.mark.parametrize("kind", REFUSED)
-def test_what_cannot_be_written(
-    kind: str, small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_what_cannot_be_written(kind: str, small_directory: Path, tmp_path: Path) -> None:
     """One line, and neither a new file nor a part of one."""
     damage, complaint = REFUSED[kind]
     place = tmp_path / "model"
     short_model("qwen2", small_directory, place)
     damage(place)
-    monkeypatch.setenv("PATH", str(tmp_path))  # without llama.cpp's converter
     with pytest.raises(ModelError, match=complaint) as caught:
         write_f16(place, tmp_path / "out" / "model.gguf")
     assert "\n" not in str(caught.value)
     assert not (tmp_path / "out").exists() or list((tmp_path / "out").iterdir()) == []
 
 
-def test_another_tokenizer_is_refused(
-    small_file: Path, small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.usefixtures("without_converter")
+def test_another_tokenizer_is_refused(small_file: Path, small_directory: Path, tmp_path: Path) -> None:
     """An unknown rule, a file of another model, and a rule that llama.cpp knows under this name otherwise."""
-    monkeypatch.setenv("PATH", str(tmp_path))  # without llama.cpp's converter
     as_bytes = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True}
     unknown = {"type": "Sequence", "pretokenizers": [{"type": "Punctuation"}, as_bytes]}
     short_model("llama", small_directory, tmp_path, {"pre_tokenizer": unknown})

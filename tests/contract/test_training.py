@@ -738,7 +738,7 @@ def test_a_model_that_does_not_fit_in_float32_is_merged_to_the_same_weights(
     small_model("llama", small_directory, base, num_hidden_layers=FEW_LAYERS).bfloat16().save_pretrained(base)
     roomy, tight = (job(base, name, replace(SETTINGS, epochs=1)) for name in ("roomy", "tight"))
     trained(roomy)
-    monkeypatch.setattr(train, "MERGING_MEMORY", 1e15)
+    monkeypatch.setattr("halo_forge.training.memory.MERGING_MEMORY", 1e15)
     trained(tight)
     check_figures(figures := read_figures(tight.place / FIGURES))
     assert figures.logit_gap is None

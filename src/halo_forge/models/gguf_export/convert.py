@@ -58,8 +58,8 @@ def write_gguf(
     file_type = _LOSSLESS.get(dtype, "f32") if quantizes else quantization.lower()
     with files.store_errors(target), files.scratch_folder(target.parent, ".export-") as temp_dir:
         _check_disk_space(target.parent, max(weight_bytes(weights.base), model.unpacked_bytes) * copies)
-        if why_unsupported(config) is not None:
-            tools.converter()  # its download may fail, and merging takes minutes
+        if (reason := why_unsupported(config)) is not None:
+            _fetch_converter(tools, weights.path, reason)  # that may fail, and merging takes minutes
         directory, file = weights.base, temp_dir / "converted.gguf"
         if not is_merged:
             stage("merging the weights")
@@ -67,7 +67,8 @@ def write_gguf(
         stage(f"converting to {file_type}")
         try:
             export_gguf(directory, file, file_type, tokenizer_from)
-        except NeedsConverter:
+        except NeedsConverter as error:
+            _fetch_converter(tools, weights.path, str(error))
             options = [*_style_options(directory, temp_dir), *_mtp_options(directory, config)]
             source = _for_converter(directory, temp_dir / "links")
             tools.convert(source, file, file_type, options)
@@ -87,6 +88,13 @@ def check_writer(weights: Checkpoint, tools: LlamaCppTools) -> None:
 
     if why_unsupported(read_config(weights)) is not None and not tools.has_own_converter:
         tools.require(CONVERTER_PACKAGES)
+
+
+def _fetch_converter(tools: LlamaCppTools, model: Path, reason: str) -> None:
+    try:
+        tools.converter()
+    except ModelError as error:
+        raise ModelError(f"{model}: {reason}, so {error}") from error
 
 
 def _style_options(directory: Path, folder: Path) -> list[str]:
