@@ -119,6 +119,12 @@ def test_a_crate_that_the_tests_lack_is_not_the_answers_fault(
     assert verdict_of(judges, problem, "pub fn one() -> u8 { 1 }").outcome is outcome
 
 
+def test_a_module_that_the_prompt_asks_for_is_no_missing_crate(judges: Judges) -> None:
+    tests = "use shapes::one;\nfn main() { assert_eq!(one(), 1); }"
+    problem = Problem("p", "Write a module shapes with `fn one() -> u8`.", Language.RUST, tests=tests)
+    assert verdict_of(judges, problem, "pub fn one() -> u8 { 1 }").outcome is Outcome.COMPILE_ERROR
+
+
 @pytest.mark.nightly
 def test_the_quick_check_before_a_second_try_changes_no_verdict(judges: Judges) -> None:
     problem = silent_program(Language.CPP)

@@ -409,6 +409,15 @@ def test_a_program_gets_the_includes_of_earlier_blocks_that_exist(judges: Judges
     assert verdict.passed, verdict.detail
 
 
+@pytest.mark.parametrize("language", [Language.C, Language.CPP])
+def test_the_includes_of_a_draft_fail_no_whole_program(judges: Judges, language: Language) -> None:
+    draft = "#include <math.h>\nint main(void) {\n    return 1;\n}\n"
+    final = "#include <stdio.h>\nint sin = 0;\nint main(void) {\n    return sin;\n}\n"
+    problem = Problem("p", "Write a program.", language)
+    verdict = judge(judges.verifier(language, Limits()), problem, sample_of(language, draft, final))
+    assert verdict.passed, verdict.detail
+
+
 @pytest.mark.parametrize(("header_includes", "compiles"), [("", False), ("#include <string>\n", True)])
 def test_a_header_gets_no_includes_from_the_main_file(judges: Judges, header_includes: str, compiles: bool) -> None:
     blocks = (

@@ -29,8 +29,10 @@ _SYNTAX_ERROR = re.compile(
 
 def missing_imports(problem: Problem, output: str) -> set[str]:
     """The headers, modules and packages that the problem imports, and that `output` reports as missing."""
-    # A module that the prompt or the reference declares is the answer's to write. Any other name is a crate.
-    own_modules = re.findall(r"\bmod (\w+)", f"{problem.prompt}\n{problem.solution or ''}")
+    # A module that the prompt or the reference names is the answer's to write. Any other name is a crate.
+    own_modules = re.findall(
+        r"\b[Mm]od(?:ule)? (?:named |called )?`?(\w+)", f"{problem.prompt}\n{problem.solution or ''}"
+    )
     packages = {*_MISSING_PACKAGE.findall(output), *set(_MISSING_CRATE.findall(output)).difference(own_modules)}
     given = f"{problem.prompt if problem.prompt_starts_program else ''}\n{problem.tests}"
     imports = "\n".join(re.findall(r'(?m)^.*\b(?:include|import|require|from|use|extern crate)\b.*|^\s*"\S+"$', given))

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from halo_forge._util.image_parts import parts_with, require_parts
 from halo_forge._util.verbose import show_once
-from halo_forge.answers.extract import Refusal, extract_program, without_later_definitions
+from halo_forge.answers.extract import Refusal, extract_program, shorter_programs
 from halo_forge.answers.requested_part import has_loose_methods, needs_no_main
 from halo_forge.errors import JudgeError, ToolchainError, convert_errors, quote
 from halo_forge.sandbox.base import RESULT_FD, RESULT_PATH, Command, ResourceLimits
@@ -236,10 +236,10 @@ class CompiledVerifier:
 
         verify = self._verify_with_tests if problem.test_style is TestStyle.PROGRAM else self._verify_program
         verdict = verify(problem, sample, code)
-        if verdict.compiled or (shorter := without_later_definitions(problem, sample, code)) is None:
+        if verdict.compiled:
             return verdict
-        second = verify(problem, sample, shorter)
-        return second if second.compiled else verdict
+        others = (verify(problem, sample, shorter) for shorter in shorter_programs(problem, sample, code))
+        return next((other for other in others if other.compiled), verdict)
 
     def _verify_program(self, problem: Problem, sample: Sample, code: str) -> Verdict:
         builder = VerdictBuilder(sample)

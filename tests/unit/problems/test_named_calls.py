@@ -60,6 +60,8 @@ def test_names_that_no_model_could_know_are_a_fault_of_the_problem() -> None:
         (f"Write a function named count_odd, with the help of is_odd:{HELPER}", True),
         (f"Use this:{HELPER}\nNow write `tally`.", True),
         (f"Fix `is_odd`, which is_even relies on:{HELPER}", False),
+        (f"Speed up this function with `lru_cache`.{HELPER}", False),
+        (f"This function has an off_by_one bug.{HELPER}", False),
         (f"Fix this, so that it works in O(n) for any int(n):{HELPER}", False),
         (f"{HELPER}\ndef count_odd(values):\n    pass\n", False),
     ],

@@ -26,6 +26,7 @@ from __future__ import annotations
 import hashlib
 import re
 import threading
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from halo_forge._util.text import indent_of
@@ -41,6 +42,7 @@ from halo_forge.answers.extract.blocks import (
 from halo_forge.answers.extract.choice import ExpectedProgram, Fit, choose, gives_input
 from halo_forge.answers.extract.completions import reclassify_completion, trim_completion, without_broken_rest
 from halo_forge.answers.extract.infilling import with_gap_filled
+from halo_forge.answers.extract.linking import without_added_includes
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.answers.requested_part import request_of
 from halo_forge.types import Outcome, Problem, Sample, SampleForm, thinking
@@ -164,18 +166,22 @@ def _expected_by(problem: Problem) -> ExpectedProgram:
     )
 
 
-def without_later_definitions(problem: Problem, sample: Sample, program: str) -> str | None:
-    """The sample's `program` without the definitions that it took from later blocks; ``None`` if it took none.
+def shorter_programs(problem: Problem, sample: Sample, program: str) -> Iterator[str]:
+    """The sample's `program` without what it took from other blocks, and may not need. Only a compiler can tell.
 
-    Such a block might only show how the library defines ``swap`` or ``Option``, and only a compiler can tell.
+    A later block might only show how the library defines ``swap`` or ``Option``. And a header of an earlier draft may
+    declare a name that the program uses for something else.
     """
     if sample.form is not SampleForm.SOLUTION or sample.text.count("```") <= 2:
-        return None
-    if problem.language.info.main is None or problem.language is Language.C:
-        return None  # no compiler would miss a helper that is really needed, so a broken one would be hidden
+        return
 
-    shorter = _extract(sample.text, _expected_by(problem)._replace(trusts_library=True))
-    return None if shorter == program else shorter
+    # In the other languages, no compiler would miss a helper that is really needed, so a broken one would be hidden.
+    if problem.language.info.main is not None and problem.language is not Language.C:
+        shorter = _extract(sample.text, _expected_by(problem)._replace(trusts_library=True))
+        if shorter is not None and shorter != program:
+            yield shorter
+    if (shorter := without_added_includes(program, sample.text)) != program:
+        yield shorter
 
 
 def program_digest(problem: Problem, sample: Sample) -> str | None:
@@ -200,6 +206,6 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
     if problem.language_is_inferred:  # a code block's label may show that the language is another
         whole_answer_matters |= "```" in sample.text and labelled_language(sample.text) is not problem.language
     answer = sample.text if whole_answer_matters or problem.other_readings else ""
-    answer = answer or without_later_definitions(adapted_problem, sample, program) or ""
+    answer = answer or "".join(shorter_programs(adapted_problem, sample, program))
     text = f"{sample.form} {len(problem.id)} {len(program)} {problem.id}{program}{answer}{''.join(left_out)}"
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:32]

@@ -18,6 +18,7 @@ from halo_forge.types.languages import Language
 
 _LOCAL_INCLUDE = re.compile(r'^[ \t]*+#[ \t]*+include[ \t]*+"(?:[^"\n]*/)?([^"/\n]+)".*\n?', re.M)
 _LIBRARY_HEADER = re.compile(r"^[ \t]*+#[ \t]*+include[ \t]*+(<[\w./+-]++>)", re.M)
+_ADDED_INCLUDE = re.compile(r"^#if __has_include\((<.*>)\)\n#include \1\n#endif\n", re.M)
 _HEADER_TITLE = re.compile(r"^/[/*][^\w\n]*+(?i:file: *+)?([\w-]++\.h(?:pp)?)[^\w\n]*+$", re.M)  # "// stack.h"
 _PACKAGE = re.compile(r"^[ \t]*+package[ \t]++([\w.]++)[ \t;]*+", re.M)
 _PUBLIC = re.compile(r"^public\s+(?=(?:(?:final|abstract|sealed)\s+)*(?:class|interface|enum|record)\b)", re.M)
@@ -42,6 +43,11 @@ def with_includes(pieces: list[TopLevel], earlier: Sequence[TopLevel]) -> list[T
     code = pieces[0].code
     is_wanted = text and _LINKERS.get(code.language) is _link_c and not code.leaves_function
     return [TopLevel(Code(text, code.language)), *pieces] if is_wanted else pieces
+
+
+def without_added_includes(program: str, answer: str) -> str:
+    """The program without what `with_includes` has added to the `answer`."""
+    return _ADDED_INCLUDE.sub(lambda found: found[0] if found[0] in answer else "", program)
 
 
 def has_several_files(code: Code) -> bool:

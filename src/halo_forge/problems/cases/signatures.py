@@ -21,7 +21,11 @@ _FORMULA = re.compile(rf"(?<=\)) ?=(?![=>])[^,.;\n]*|\bO{_PARAMETER_LIST}")  # a
 _FUNCTION = re.compile(r"^([ \t]*+)def (?P<name>\w+)\(.*(?:\n++\1[ \t].*)*", re.M)  # with its body
 _RETURNS = re.compile(r"(?:^|:)[ \t]*+(?:return|yield) (?!None\b)", re.M)
 _FENCED = re.compile(r"```.*?```", re.S)
-_SNAKE_CASE = re.compile(r"(?<![\w.])[a-z][a-z\d]*+_\w++(?! ?=|\.\w)")  # but no variable that is assigned, and no file
+# "a function `add`" or "implement count_odd", but no variable that is assigned, and no file
+_ASKED_FOR = re.compile(
+    r"\b(?i:function|named|called|write|implement|define|create):? "
+    r"(?:`(\w+)(?:\(\))?`|([a-z][a-z\d]*+_\w++)(?! ?=|\.\w))"
+)
 _MAX_CANDIDATES = 20
 
 
@@ -84,9 +88,9 @@ def rival_of(function: str, cases: Cases) -> str | None:
         rest = rest.replace(match[0], "")
     # Once the prose has named the function, as a task of repair does, only a signature speaks against it.
     start = re.split(rf"\b{function}\b", _FENCED.sub("", rest))[0]
-    names = [*_mentioned(replace(cases, prompt=_FORMULA.sub("", rest))), *_CODE_SPAN.findall(start)]
+    names = [*_mentioned(replace(cases, prompt=_FORMULA.sub("", rest))), *map("".join, _ASKED_FOR.findall(start))]
     known = {*vars(builtins), *keyword.kwlist, *(word for match in finished for word in re.findall(r"\w+", match[0]))}
-    return next((name for name in [*names, *_SNAKE_CASE.findall(start)] if name not in known), None)
+    return next((name for name in names if name not in known), None)
 
 
 def _mentioned(cases: Cases) -> list[str]:
