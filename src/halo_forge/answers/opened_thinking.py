@@ -71,12 +71,14 @@ class OpeningEvidence:
         opened: the texts that end thinking without starting it, by their marks.
         plain: the finished texts that have no thinking, or whose thinking came apart.
         unsure: the texts without thinking that look finished, although nothing says that they are.
+        broken: the texts without thinking that are cut, or look so.
         has_parser: whether the thinking of any text came apart.
     """
 
     opened: Counter[Marks] = field(default_factory=Counter)
     plain: int = 0
     unsure: int = 0
+    broken: int = 0
     has_parser: bool = False
 
     def add(self, text: str, finish: FinishReason = FinishReason.UNKNOWN, *, thought_apart: bool = False) -> None:
@@ -89,8 +91,12 @@ class OpeningEvidence:
         if (marks := opened_marks(reading)) is not None:
             self.opened[marks] += 1
         elif reading.marks is None and text.strip():
-            self.plain += finish.is_complete
-            self.unsure += finish is FinishReason.UNKNOWN and not breaks_off(text)
+            if finish.is_complete:
+                self.plain += 1
+            elif finish is FinishReason.UNKNOWN and not breaks_off(text):
+                self.unsure += 1
+            else:
+                self.broken += 1
 
     def add_sample(self, sample: Sample) -> None:
         if _is_reply(sample):
@@ -100,7 +106,8 @@ class OpeningEvidence:
     def opening(self) -> Opening | None:
         """What at least half of these texts show. A model that does not think may write an end mark now and then."""
         count = self.opened.total()
-        unsure = self.unsure * (_UNSURE_WEIGHT if count >= _TOO_MANY_FOR_CHANCE else 1)
+        may_be_cut = self.broken >= _UNSURE_WEIGHT * self.unsure  # a limit that cuts many texts breaks some off
+        unsure = self.unsure * (_UNSURE_WEIGHT if count >= _TOO_MANY_FOR_CHANCE and may_be_cut else 1)
         if not count or count < self.plain + unsure:
             return None
         return Opening(max(self.opened, key=lambda marks: (self.opened[marks], marks.start)))

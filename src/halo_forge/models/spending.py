@@ -157,6 +157,11 @@ class Spending:
         with self._lock:
             self._answers.add(tokens, booking.seconds)
 
+    def affordable_tokens(self, share: float) -> int | None:
+        """The output tokens that a `share` of the remaining money pays for; ``None`` without a limit or a price."""
+        price = self.cost(replace(NO_TOKENS, completion=1))
+        return None if self.limit is None or not price else max(1, int(share * (self.limit - self.spent.total) / price))
+
     def has_ended_at_once(self, booking: Booking) -> bool:
         """Whether a request has ended too soon for the model to have worked on it."""
         least_s, most_s = _AT_ONCE_S

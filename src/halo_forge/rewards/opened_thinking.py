@@ -41,7 +41,9 @@ def with_opened_thinking(
         return list(episodes)
 
     stated = [is_opened or _opens_thinking(prompt) for prompt in prompts]
-    finishes = _finish_reasons(token_ids) if token_ids is not None else [FinishReason.UNKNOWN] * len(episodes)
+    finishes = [FinishReason.UNKNOWN] * len(episodes)
+    if token_ids is not None and all(ids is not None for ids in token_ids):
+        finishes = _finish_reasons(token_ids)
     batch, unstated = OpeningEvidence(), OpeningEvidence()
     for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
         message = _last_reply(episode)

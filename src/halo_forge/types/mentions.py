@@ -1,4 +1,4 @@
-"""Tells a mark such as ``</think>`` or ``<|im_end|>`` from a mention of it in quotes or in a comment.
+"""Tells a mark such as ``</think>`` or ``<|im_end|>`` from a mention of it in quotes, a sentence or a comment.
 
 Only the mark's own line is looked at, so each question takes constant time.
 """
@@ -32,6 +32,12 @@ def is_quoted(text: str, mark: re.Match[str]) -> bool:
     """Whether a mark is in quotes on its line, or at the end of a string that may have started on an earlier line."""
     _, after = line_around(text, mark)
     return is_between_quotes(text, mark) or _CLOSES_STRING.match(after) is not None
+
+
+def is_within_sentence(text: str, mark: re.Match[str]) -> bool:
+    """Whether a mark stands between two words, as in "the </think> tag"."""
+    before, after = line_around(text, mark)
+    return before.endswith(" ") and before[-2:-1].isalpha() and after.startswith(" ") and after[1:2].islower()
 
 
 def is_in_comment(text: str, mark: re.Match[str]) -> bool:

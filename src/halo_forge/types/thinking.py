@@ -185,7 +185,7 @@ def read(text: str) -> Reading:
 
     An end mark without a start mark ends thinking that the chat template opened. A start mark counts only at the start
     or end of a line, outside fences, and not directly after a character that can open a string. Marks that prose
-    quotes, or that are in a string or comment of the program, are ordinary text.
+    names, or that are in a string or comment of the program, are ordinary text.
     """
     sections, has_closed_block = _sections_of(text)
     if not sections:
@@ -226,7 +226,8 @@ def _sections_of(text: str) -> tuple[list[_Section], bool]:
         elif ended_marks:  # without a start mark
             if sections or mentions_start:
                 continue
-            if not (mentions.is_quoted(text, match) or (fence and mentions.is_in_comment(text, match))):
+            is_mention = mentions.is_quoted(text, match) or mentions.is_within_sentence(text, match)
+            if not (is_mention or (fence and mentions.is_in_comment(text, match))):
                 sections.append(_Section(ended_marks, 0, 0, *match.span()))
                 fence, has_closed_block = _fence_at(text, match.end()), False
         elif fence or not _opens_thinking(text, match) or (has_closed_block and _MENTION.match(text, match.end())):

@@ -390,6 +390,10 @@ def test_thinking_that_the_trainer_has_parsed_is_not_opened_again() -> None:
     assert code_reward(["?"] * 2, [parsed, said(DRAFT)], tests=[TESTS] * 2, thinking_opened=True) == [1.0, 0.0]
 
 
+def test_token_ids_may_be_missing() -> None:
+    assert code_reward(["?"] * 2, [said(RIGHT)] * 2, tests=[TESTS] * 2, completion_ids=[None, None]) == [1, 1]
+
+
 def test_an_answer_after_empty_thinking_that_the_trainer_has_removed_is_rewarded() -> None:
     ids = [[5, 6, 2], [5, 6, 7, 2], [5, 6, 7, 8]]  # 2 ends an answer, and the limit is 4
     answers = [said(RIGHT), said(RIGHT), said(f"A first attempt:\n```python\n{RIGHT}```")]

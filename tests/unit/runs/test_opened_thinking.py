@@ -59,6 +59,14 @@ def test_a_cut_answer_of_a_model_that_does_not_think_passes() -> None:
     assert (result.passed, questions, result.run_record.model.thinking_opened) == (3, 1, None)
 
 
+def test_the_question_stays_within_the_spending_limit() -> None:
+    write_problems("abc")
+    with serving(thinker()) as server:
+        run(model=server.url, samples=1, concurrency=1, max_tokens=LIMIT, price_in=0, price_out=10, max_cost=0.05)
+    (question,) = (one.body for one in server.asked if is_question(one.body))
+    assert LIMIT < question["max_tokens"] <= 0.05 / 10e-6 / 2
+
+
 def test_a_reply_that_stops_within_its_thinking_does_not_decide_for_the_cut_ones() -> None:
     def stops_first(number: int, body: Body) -> Act:
         return Act(answer(body, message={"content": "I give up."})) if number == 0 else thinker()(number, body)
@@ -175,6 +183,10 @@ def test_several_end_marks_outweigh_more_drafts_that_look_finished() -> None:
 
 def test_a_stray_end_mark_fails_no_other_sample() -> None:
     assert scored(RIGHT, f"{RIGHT}\nThat is all.", DRAFT, CLOSED) == (3, False)
+
+
+def test_stray_end_marks_fail_no_sample_if_none_breaks_off() -> None:
+    assert scored(*[CLOSED] * 3, *[f"Here it is:\n{RIGHT}"] * 12) == (12, False)
 
 
 def test_the_option_overrides_the_samples_and_the_stored_verdicts() -> None:

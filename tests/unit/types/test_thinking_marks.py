@@ -43,6 +43,17 @@ def test_the_word_analysis_is_no_thinking(text: str) -> None:
     assert thinking.read(text).answer_start == 0
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "```bash\nls\n```\nNext I will handle the </think> tag.",
+        '```python\ndef f():\n    """The text after </think> is the answer.\n    """\n```',
+    ],
+)
+def test_an_end_mark_within_a_sentence_is_no_thinking(text: str) -> None:
+    assert thinking.read(text).answer == text
+
+
 def test_decoding_keeps_the_tokens_of_marks_and_no_others() -> None:
     assert all(
         map(thinking.is_mark, ["<|channel|>", "<|message|>", "<|channel>", "<channel|>", "[THINK]", "<|start|>"])

@@ -192,7 +192,8 @@ class Requester:
 
     async def _ask_within_limits(self, prompt: Prompt, max_tokens: int) -> Choice | None:
         context = self.limits.context or self.checks.context
-        return await self.ask_once(prompt, min(filter(None, (max_tokens, self.limits.cap, context and context // 2))))
+        limits = (max_tokens, self.limits.cap, context and context // 2, self._spending.affordable_tokens(share=0.5))
+        return await self.ask_once(prompt, min(filter(None, limits)))
 
     async def _with_marked_thinking(self, prompt: Prompt, fmt: RequestFormat, choices: list[Choice]) -> list[Choice]:
         if fmt.style is not PromptStyle.CHAT:
