@@ -30,6 +30,8 @@ def without_odd_runs(results: Sequence[Result], optional: Collection[str]) -> Lo
     benchmarks = by_benchmark(results) if optional else []
     odd = (item for group in benchmarks for item in _odd_runs(group, any_token_limit=len(benchmarks) > 1))
     reasons = {path: f"as not comparable: {reason}" for path, reason in odd if path in optional}
+    stopped = (result.path for group in benchmarks for result in stopped_early(group))
+    reasons |= {path: "because it has ended before the others" for path in stopped if path in optional}
     reasons = {path: reason for path, reason in _reused_runs(results) if path in optional} or reasons
     kept = [result for result in results if result.path not in reasons]
     if not reasons or len(kept) < 2:
@@ -38,6 +40,14 @@ def without_odd_runs(results: Sequence[Result], optional: Collection[str]) -> Lo
     notes = [f"{quote_path(path)} is left out, {reason}" for path, reason in reasons.items()]
     rest = without_odd_runs(with_unique_names(kept), optional)  # the rest may form other benchmarks
     return LoadedResults(rest.results, notes + rest.notes)
+
+
+def stopped_early(results: Sequence[Result]) -> list[Result]:
+    """The results of one benchmark that a failure or the spending limit has ended, and that would narrow a ranking."""
+    ended = [result for result in results if result.unfinished is None]
+    stopped = [result for result in ended if result.beginning is not None and not result.ended_at_time_limit]
+    others = [result.total or 0 for result in ended if result.beginning is None or result.ended_at_time_limit]
+    return [result for result in stopped if (result.total or 0) < min(others)] if len(others) > 1 else []
 
 
 def _reused_runs(results: Sequence[Result]) -> Iterator[tuple[str, str]]:

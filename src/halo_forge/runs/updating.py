@@ -185,6 +185,9 @@ class UpdateWork(RunWork):
         """The times and the hardware's figures stay those of the run."""
         measured = self.earlier.hardware
         hardware = result.hardware if measured is None else for_solved(measured, result.solved or 0)
+        if self.earlier.ended_at_time_limit and self.earlier.beginning is None:  # it has ended in a later try
+            kept = (caveat for caveat in self.earlier.caveats if caveat.kind == "time_limit")
+            result = result.with_caveats([*result.caveats, *kept]).model_copy(update={"ended_at_time_limit": True})
         return result.model_copy(update={"timing": self.earlier.timing, "hardware": hardware})
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:

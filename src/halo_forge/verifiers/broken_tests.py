@@ -15,6 +15,7 @@ _MISSING_CRATE = re.compile(
     r"(?:unresolved import|find crate for|undeclared crate or module|unlinked crate|missing crate|module or crate)"
     r" `(\w+)`"
 )
+_MODULE = re.compile(r"\b[Mm]od(?:ule)? (?:named |called )?`?(\w+)")
 # The installed version of a library may lack a class, or be an ES module that cannot be loaded.
 _MISSING_CLASS = re.compile(r"cannot find symbol\s+import (?:static )?(org\.(?:junit|hamcrest|assertj)\.[\w.]+);")
 _ES_MODULE = re.compile(r"ES Module:? \S*/node_modules/((?:@[\w.-]+/)?[\w.-]+)/")
@@ -30,9 +31,7 @@ _SYNTAX_ERROR = re.compile(
 def missing_imports(problem: Problem, output: str) -> set[str]:
     """The headers, modules and packages that the problem imports, and that `output` reports as missing."""
     # A module that the prompt or the reference names is the answer's to write. Any other name is a crate.
-    own_modules = re.findall(
-        r"\b[Mm]od(?:ule)? (?:named |called )?`?(\w+)", f"{problem.prompt}\n{problem.solution or ''}"
-    )
+    own_modules = _MODULE.findall(f"{problem.prompt}\n{problem.solution or ''}")
     packages = {*_MISSING_PACKAGE.findall(output), *set(_MISSING_CRATE.findall(output)).difference(own_modules)}
     given = f"{problem.prompt if problem.prompt_starts_program else ''}\n{problem.tests}"
     imports = "\n".join(re.findall(r'(?m)^.*\b(?:include|import|require|from|use|extern crate)\b.*|^\s*"\S+"$', given))

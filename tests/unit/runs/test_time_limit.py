@@ -29,7 +29,7 @@ from halo_forge.runs.time_limit import Deadline
 from halo_forge.runs.updating import update_spec
 from halo_forge.store.order import SampleOrder
 from halo_forge.types.events import Event, Progress, ignore
-from support.running import RIGHT, WRONG, Events, FakeEngine, plan, refusal, run, spec, write_problems
+from support.running import RIGHT, WRONG, Events, FakeEngine, plan, read_lines, refusal, run, spec, write_problems
 from support.serving import Act, Body, End, Server, answer, error, prompt_of, serving
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -126,6 +126,10 @@ def test_a_try_that_the_limit_interrupts_is_left_out(monkeypatch: pytest.MonkeyP
     assert (result.pass_at_k[1], result.pass_after_tries, result.is_done) == (0, {}, True)
     assert ("time_limit" in kinds(result), has_its_verdicts(result)) == (True, True)
 
+    with update_spec(result, {"rejudge": True, "workers": 1}) as update:
+        updated = execute(update, ignore, threading.Event())
+    assert (updated.ended_at_time_limit, kinds(updated)) == (True, kinds(result))
+
 
 def test_a_comparison_uses_the_problems_that_all_have(monkeypatch: pytest.MonkeyPatch) -> None:
     with serving(model(fails=ORDER)) as server:
@@ -154,6 +158,26 @@ def test_a_stopped_run_is_shown_by_the_same_rule_and_passes_no_gate() -> None:
     assert [(row.total, row.pass_at_k[1].low is not None) for row in comparison.rows] == [(12, True), (12, True)]
     assert comparison.gate is not None
     assert comparison.gate.outcome is GateOutcome.UNDECIDED
+
+
+def test_answers_after_a_slow_one_are_exported(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(model(stalls=[ORDER[12]])) as server:
+        assert until_judged(server, 19, monkeypatch).total == 12
+    hf.export("r.json", output="sft.jsonl")
+    assert len(read_lines("sft.jsonl")) == 19
+
+
+@pytest.mark.slow
+def test_a_model_that_fails_does_not_narrow_the_ranking_of_the_others() -> None:
+    def act(number: int, body: Body) -> Act:
+        has_no_credit = body["model"] == "c" and name_in(body) not in ORDER[:6]
+        return error(402, "Insufficient credits") if has_no_credit else model()(number, body)
+
+    with serving(act, models=("a", "b", "c")) as server:
+        suite = suite_of([f"{server.url}#{name}" for name in "abc"], ["p.jsonl"], {"samples": 1, "concurrency": 1})
+        measured = run_suite(suite, ignore, threading.Event())
+    assert ([result.total for result in measured.results.values()], len(measured.failures)) == ([20, 20], 1)
+    assert sorted(hf.compare(suite.folder).models) == ["a", "b"]
 
 
 def test_a_run_that_its_service_ends_is_not_done() -> None:
@@ -254,6 +278,15 @@ def test_a_suite_reuses_a_run_and_its_folder_is_ranked_without_the_original() ->
     assert len(server.asked) == 40
     assert any("are used" in note for note in events.notes)
     assert sorted(hf.compare("results").models) == ["a", "b"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("other", [{"max_tokens": 50}, {"prompt_revision": 1}])
+def test_a_suite_reuses_no_run_with_other_settings(other: dict[str, Any]) -> None:
+    with serving(model()) as server:
+        run(model=f"{server.url}#tiny", samples=1, output=None, **other)
+        run_suite(suite_of([f"{server.url}#tiny"], ["p.jsonl"], {"samples": 1}), ignore, threading.Event())
+    assert len(server.asked) == 40
 
 
 @pytest.mark.slow

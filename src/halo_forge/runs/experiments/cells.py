@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
+from halo_forge.comparison.odd_runs import stopped_early
 from halo_forge.errors import (
     Cancelled,
     EngineError,
@@ -127,6 +128,9 @@ class Cells:
             elif result is not None and result.total_unscored:
                 self._fail(cell, _not_judged(result))
         results = {cell: self._results[cell] for cell in self._specs if cell in self._results}
+        for benchmark in {name for _, name in results}:
+            stopped = stopped_early([result for (_, name), result in results.items() if name == benchmark])
+            results = {cell: result for cell, result in results.items() if not any(result is one for one in stopped)}
         return results, {cell: self._failures[cell] for cell in self._specs if cell in self._failures}
 
     def _model(self, cell: Cell) -> SampledModel:

@@ -34,6 +34,7 @@ from halo_forge.runs.precision import least_precise
 from halo_forge.runs.resume import stored_source
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.store import RunFiles
+from halo_forge.store.identity import stored_record
 from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
@@ -147,9 +148,17 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
 
 
 def _runs_to_reuse(request: ModelRequest, problems: ProblemSet) -> list[RunFiles]:
-    """The `earlier_runs` of a model. Another server may have other weights under the same name."""
-    runs, address = earlier_runs(safe_name(request.source.name), request.spec, problems), request.source.address
-    return [run for run in runs if address is None or (stored_source(run) or "").partition("#")[0] == address.base]
+    """The `earlier_runs` of a model, without those that could be resumed but would differ from a new run."""
+    address, wanted = request.source.address, request.settings().sampling
+
+    def matches(run: RunFiles) -> bool:
+        # Another server may have other weights under the same name.
+        is_same_server = address is None or (stored_source(run) or "").partition("#")[0] == address.base
+        stored = stored_record(run).sampling
+        has_same_limit = stored.max_tokens == wanted.max_tokens
+        return is_same_server and has_same_limit and stored.prompt_revision == wanted.prompt_revision
+
+    return list(filter(matches, earlier_runs(safe_name(request.source.name), request.spec, problems)))
 
 
 def _measured(problems: ProblemSet, result: Result) -> ProblemSet:

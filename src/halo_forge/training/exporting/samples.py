@@ -24,7 +24,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.shown_tests import copies_shown_tests
 from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.raft_run import Dropped
-from halo_forge.store import JudgedSample, read_samples_file
+from halo_forge.store import JudgedSample, Scope, read_samples_file
 from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
@@ -101,7 +101,7 @@ class SampleIndex:
         files = files_of_result(result)
         problems = {problem.id: problem for problem in source.problem_set.problems}
         is_cycle = is_of_a_cycle(result)
-        scope = result.scope(problems)
+        scope, asked = result.scope(problems), Scope(problems, result.run_record.samples)
         counts = result.problems or {}
         verdicts = Counter[str]()  # of first tries, by problem id
         is_resumed = files.pending.exists()  # then newer verdicts may follow those that the result counts
@@ -115,7 +115,8 @@ class SampleIndex:
             if is_resumed and attempt == 1 and scope.has(sample.key) and verdicts[name] == counts[name].n:
                 newer.add(sample.key)
             is_counted = scope.has(sample.key) and sample.key not in newer
-            if not (name in problems if is_cycle else is_counted):
+            # A run that has ended early leaves answers out of its score, but their verdicts hold.
+            if not (name in problems if is_cycle else asked.has(sample.key) and sample.key not in newer):
                 why = Dropped.NOT_JUDGED if judged.verdict.score is None else "stored, but not counted in its result"
                 self._dropped[str(why)] += 1
                 continue

@@ -78,7 +78,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         if _is_problem_set(source):
             raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
     loaded, notes = load_results([str(source) for source in spec.sources])
-    results = [_with_later_rounds(with_stored_ids(result)) for result in loaded]
+    results = [_with_later_verdicts(with_stored_ids(result)) for result in loaded]
     for note in notes:
         listener(Note(f"note: {note}"))
     chosen = {name for result in results for name in result.problems or ()}
@@ -128,9 +128,9 @@ def is_of_a_cycle(result: Result) -> bool:
     return file.name == cycle.samples.name and any(map(os.path.exists, records))
 
 
-def _with_later_rounds(result: Result) -> Result:
-    """A cycle's result with the problems whose first verdict came in a later round."""
-    if not (result.unscored and is_of_a_cycle(result)):
+def _with_later_verdicts(result: Result) -> Result:
+    """A result with the problems whose first verdict came in a cycle's later round, or after its counted beginning."""
+    if result.beginning is None and not (result.unscored and is_of_a_cycle(result)):
         return result
     files = files_of_result(result)
     hashes = stored_record(files).problems.hashes
