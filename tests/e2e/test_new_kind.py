@@ -25,7 +25,7 @@ TESTS = Path(__file__).parents[1]
 COMMAND = (sys.executable, "-m", "support.new_kind")
 PROBLEMS = [
     {"id": name, "prompt": f"Move the notes into docs [{name}].", "untidy": ["a.md"], "tidy": ["docs/a.md"]}
-    for name in ("lazy", "careful")
+    for name in ("lazy", "tidy")
 ]
 
 
@@ -52,7 +52,7 @@ def resumed(tmp_path_factory: pytest.TempPathFactory) -> Resumed:
             process.kill()
         return "mv a.md docs"
 
-    with serving(scripted({"[lazy]": ["ls"], "[careful]": ["mkdir docs", kill_once]}), context=40_000) as server:
+    with serving(scripted({"[lazy]": ["ls"], "[tidy]": ["mkdir docs", kill_once]}), context=40_000) as server:
         run = ("benchmark", "run", "-m", server.url, "-p", "set.jsonl", "--concurrency", "1", "-o", "r.json")
         process = subprocess.Popen([*COMMAND, *run], cwd=halo.directory, env={**os.environ, "PYTHONPATH": str(TESTS)})
         assert process.wait(HANG_S) == -signal.SIGKILL
@@ -66,7 +66,7 @@ def test_an_agent_does_the_tasks_and_resumes_in_the_middle_of_one(resumed: Resum
     assert resumed.answer.status == 0, resumed.answer.err
     assert resumed.steps_after_resuming == [1, 2]
     outcomes = {line["problem_id"]: line["outcome"] for line in resumed.halo.lines("r.samples.jsonl")}
-    assert outcomes == {"lazy": "wrong_answer", "careful": "accepted"}
+    assert outcomes == {"lazy": "wrong_answer", "tidy": "accepted"}
 
 
 def test_its_record_is_stored_and_reported_without_the_kind(resumed: Resumed) -> None:

@@ -152,7 +152,7 @@ def test_what_a_service_refuses_is_left_out_unless_it_was_typed(halo: CommandLin
         for _ in range(2):  # the second time nothing is generated, and it is still known
             answered = halo(*command, server.url, env=key)
             assert answered.status == 0, answered.err
-            assert "left out, because the server refuses it: top_p, temperature" in answered.out
+            assert "left out, because the server refuses or ignores it: top_p, temperature" in answered.out
             run = halo.json("results/x.json")["run"]
             assert run["model"]["omitted_settings"] == ["top_p", "temperature"]
             assert run["sampling"]["top_p"] == 0.95

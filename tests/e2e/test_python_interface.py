@@ -98,7 +98,7 @@ def test_a_function_that_fails_loses_nothing_and_is_resumed_by_its_name() -> Non
         hf.run(model, PROBLEMS, **settings)
     found = hf.run(model, PROBLEMS, **settings)
     assert len(asked) == 7
-    first = [{"role": "system", "content": "Be brief."}, {"role": "user", "content": PROBLEMS[0]["prompt"]}]
+    first = [{"role": "system", "content": "Be brief."}, {"role": "user", "content": PROBLEMS[2]["prompt"]}]
     assert asked[0] == (first, threading.current_thread())
     assert (found.model, found.pass_at_k[1], found.caveats) == ("mine", 1.0, ())
     assert found.setting("sampling", "temperature") is None, "nobody knows how it samples"

@@ -228,8 +228,8 @@ def test_a_model_that_fails_leaves_a_result_that_says_so(ready: CommandLine) -> 
     assert answer.status == 3
     result = ready.json("x.json")
     jsonschema.validate(result, schema())
-    assert (result["total"], result["missing"]) == (1, 3)
-    assert "NOT COMPLETE: 3 samples are missing" in answer.out
+    assert (result["total"], result["missing"]) == (1, 5)  # the second problem comes before further samples
+    assert "NOT COMPLETE: 5 samples are missing" in answer.out
     assert "hello" in answer.err
 
 

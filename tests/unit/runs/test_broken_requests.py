@@ -238,10 +238,10 @@ def test_a_cap_that_is_still_there_stops_the_resumed_run_in_the_same_way() -> No
     assert (result.missing, "now refuses: HTTP 400: All gone." in events.notes[-1]) == (39, True)
 
 
-def test_a_run_that_its_limit_has_stopped_has_no_interval_and_wins_nothing() -> None:
+def test_a_run_that_its_limit_stops_before_a_score_has_no_interval_and_wins_nothing() -> None:
     write_problems("abcdefgh")
     with serving(lambda *_: answered()) as server:
-        stopped, _ = run(model=server.url, samples=1, max_cost=0.55, **PRICES)
+        stopped, _ = run(model=server.url, samples=1, max_cost=0.45, **PRICES)
         whole, _ = run(model=server.url, samples=1, output="whole.json")
     assert (stopped.rates["pass@1"].low, read_json("r.json")["intervals"]["pass_at_k"]) == (None, {})
     assert side_by_side([whole, stopped], force=True).headline.startswith("No verdict while a run is unfinished")

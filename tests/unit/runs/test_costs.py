@@ -28,7 +28,7 @@ from halo_forge.training.spec import RaftSettings
 from halo_forge.types import Prices, Sample
 from halo_forge.types.events import Progress, ignore
 from halo_forge.types.usage import Spent, Usage
-from support.running import RIGHT, WRONG, passes, plan, read_json, refusal, run, write_problems
+from support.running import RIGHT, WRONG, passes, plan, read_json, read_lines, refusal, run, write_problems
 from support.serving import Act, Body, delta, error, prompt_of, serving, stream
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -108,8 +108,8 @@ def test_broken_answers_count_against_the_limit() -> None:
 def test_several_servers_share_the_limit() -> None:
     service = Service()
     with serving(service) as one, serving(service) as other:
-        result, _ = run(model=f"{one.url},{other.url}", samples=20, max_cost=0.55, **PRICES)
-    assert len(service.bill) == result.samples.total == 5
+        run(model=f"{one.url},{other.url}", samples=20, max_cost=0.55, **PRICES)
+    assert len(service.bill) == len(read_lines("r.samples.jsonl")) == 5
 
 
 @pytest.mark.parametrize(
@@ -223,8 +223,9 @@ def test_a_suite_has_one_limit_and_its_local_models_are_free() -> None:
     with serving(service := Service()) as server:
         models = [*({"model": server.url, "name": name, **PRICES} for name in "xy"), "scripted:m.jsonl"]
         suite = {"models": models, "benchmarks": ["p.jsonl"], "samples": 2, "limit": 1, "max_cost": 0.35, "output": "s"}
+        suite["concurrency"] = 1  # so that the last money goes to the first sample
         done = run_suite(read_suite(suite), ignore, threading.Event())
-    assert (len(service.bill), len(done.results), list(done.failures.values())) == (3, 2, ["1 sample is missing"])
+    assert (len(service.bill), len(done.results), list(done.failures.values())) == (3, 3, ["1 sample is missing"])
 
 
 def test_a_teacher_gets_the_limit_and_may_change_its_prices() -> None:

@@ -22,6 +22,7 @@ from halo_forge.runs.execute import execute
 from halo_forge.runs.identity import problem_hashes
 from halo_forge.runs.judging import Judging, adapt_to_verifier
 from halo_forge.sandbox.base import Tier
+from halo_forge.store.order import SampleOrder
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.record import FORMAT
 from halo_forge.types import Prices
@@ -180,10 +181,10 @@ def test_other_sampling_needs_fresh_and_other_tests_need_rejudge() -> None:
 
 def test_a_failing_model_leaves_a_result_with_missing_samples(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("halo_forge.runs.fields.find_spec", lambda name: SimpleNamespace(origin=name))
-    write_answers(a=[NO_CODE])
+    write_answers(b=[NO_CODE])  # the order of samples has b first
     result, events = run(track="mlflow,wandb", tries=2)
-    assert (passes(result)["a"], result.missing) == ((2, 0), 2)
-    failure = "the script has no answer for problem 'b'; add one and start over (--fresh)"
+    assert (passes(result)["b"], result.missing) == ((1, 0), 3)
+    failure = "the script has no answer for problem 'a'; add one and start over (--fresh)"
     assert events.notes[1:] == [
         f"generating stopped early: {failure}",
         "not logged to mlflow, wandb: the result is not complete",
@@ -213,7 +214,8 @@ def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> Non
 
     result, _ = run(**settings)
     facts = tuple(map(ProblemFacts.of, load_problems("p.jsonl").problems))
-    assert pending == PendingResult(result.run, facts, 4, (2,), ("pass^2",), Prices(1, 2))
+    order = SampleOrder(("b", "a"), 2, shares_prompts=True)
+    assert pending == PendingResult(result.run, facts, 4, (2,), ("pass^2",), Prices(1, 2), order=order)
     assert not Path("r.pending.jsonl").exists()
 
 
@@ -236,7 +238,8 @@ def test_samples_without_a_verdict_are_counted_apart_with_their_reason(monkeypat
     assert (result.samples.total, result.samples.passed, result.unscored, result.missing) == (2, 2, 4, 0)
     assert events.counts() == [(4, 0, 0), (4, 4, 4)]  # the model is not asked about c
     assert events.of(Progress)[-1].unscored == 2
-    reason = read_lines("r.samples.jsonl")[-1]["detail"].partition("\n")[0]
+    unjudged = next(line for line in read_lines("r.samples.jsonl") if line["problem_id"] == "b")
+    reason = unjudged["detail"].partition("\n")[0]
     assert events.notes[-2:] == [
         f"not judged, 2: {reason}",
         f"4 samples could not be judged; fix the cause, or ask halo-forge doctor; {RESUME}",
@@ -279,8 +282,7 @@ def test_verdicts_of_another_revision_of_the_judge_are_pointed_out() -> None:
     write_lines("r.samples.jsonl", [line | {"judge_revision": 1} for line in read_lines("r.samples.jsonl")])
     assert run()[1].notes[-1] == (
         "note: the stored verdicts come from revision 1 of the judge; to judge it again, run `halo-forge benchmark "
-        "score r.samples.jsonl --prompts p.jsonl --time-limit 5.0 --memory-limit 512 --output r-rejudged.json`, or "
-        "repeat its command with --rejudge, if that was benchmark run"  # a training has no --rejudge
+        "update r.json --rejudge`"
     )
 
 

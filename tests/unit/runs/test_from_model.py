@@ -227,7 +227,7 @@ def test_long_context_problems_that_do_not_fit_are_left_out(
     result, events = run()
     assert (passes(result), result.missing) == ({"a": (2, 0)}, 0)
     assert events.notes[0] == "note: left out, because the context has 1,000 tokens: 2 problems of 969 tokens or more"
-    assert [request.prompt.id for request in engine.requests] == ["a test", "a"]
+    assert [request.prompt.id for request in engine.requests] == ["a test", "a", "a"]
 
     engine.capabilities = Capabilities(context=999)
     assert refusal(run) == (

@@ -84,7 +84,8 @@ def test_a_resumed_run_tries_its_options_before_the_remaining_cycles(
     monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(left, 1))
     monkeypatch.setattr("halo_forge.training.raft.preview._checked_student", lambda *_: EnginePlan("auto"))
     monkeypatch.setattr("halo_forge.training.raft.preview.describe_base", lambda *_, **__: QWEN3_8B)
-    monkeypatch.setattr("halo_forge.training.raft.preview._with_estimates", lambda *_: None)
+    for name in ("this_machine", "first_estimate", "_with_estimates"):  # they need torch
+        monkeypatch.setattr(f"halo_forge.training.raft.preview.{name}", lambda *_: None)
     monkeypatch.setattr("halo_forge.training.raft.preview.try_training", lambda *given: tried.append(given[3]))
     preflight(setup, trainer)
     assert tried == [exporter] * trials

@@ -38,6 +38,7 @@ from halo_forge.runs.experiments.decide import _max_samples, _prepare, check_siz
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.store.files import store_errors
+from halo_forge.store.order import position
 from halo_forge.store.steps import StepLog
 from halo_forge.training.summary import record_groups
 from halo_forge.types.episode import Step
@@ -545,7 +546,7 @@ def test_problems_that_do_not_fit_the_context_do_not_count_as_sampled(
 
 def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
     resume = "have no verdict; run the same command, without --fresh, to resume"
-    write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
+    write_answers("bad.jsonl", **dict.fromkeys(sorted(IDS, key=position)[:-1], (NO_CODE,)))
     assert refusal(decided, BAD, SAME, kind=EngineError) == f"no decision: 1 of 8 samples of bad {resume}"
 
     ids = [f"p{number}" for number in range(10)]

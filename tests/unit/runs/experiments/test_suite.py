@@ -207,12 +207,12 @@ def test_a_failing_cell_stops_no_other() -> None:
     def broken(messages: list[dict[str, str]]) -> str:
         raise KeyError(len(messages))
 
-    write_answers("half.jsonl", a=[NO_CODE])
+    write_answers("half.jsonl", b=[NO_CODE])  # the order of samples has b first
     Path("empty.jsonl").touch()
     models = ({"name": "f", "model": broken}, "scripted:half.jsonl", "scripted:empty.jsonl", BAD)
     found, events = measured(suite(*models))
     assert list(found.results) == [("bad", "p")]
-    reasons = {"f": "4 samples are missing", "half": "2 samples are missing"}
+    reasons = {"f": "4 samples are missing", "half": "3 samples are missing"}
     reasons["empty"] = "empty.jsonl: there is no answer in it; write one JSON object a line: 'problem_id' and 'text'"
     assert found.failures == {(name, "p"): reason for name, reason in reasons.items()}
     assert (
@@ -484,7 +484,7 @@ def test_cells_whose_names_join_to_one_title_are_all_checked() -> None:
 
 
 def test_one_run_and_one_sample_are_singular() -> None:
-    write_answers("bad.jsonl", a=[NO_CODE])
+    write_answers("bad.jsonl", b=[NO_CODE])  # the order of samples has b first
     message = refusal(run_suite, suite(BAD, samples=1), events := Events(), threading.Event(), kind=HaloForgeError)
     assert message.startswith("no run of the suite has a result")
     assert events.of(Waiting)[0] == Waiting("checking 1 run")
