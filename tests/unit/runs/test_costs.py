@@ -221,9 +221,9 @@ def test_a_decision_has_one_limit_and_a_price_for_each_model() -> None:
 @pytest.mark.slow
 def test_a_suite_has_one_limit_and_its_local_models_are_free() -> None:
     with serving(service := Service()) as server:
-        models = [*({"model": server.url, "name": name, **PRICES} for name in "xy"), "scripted:m.jsonl"]
+        paid = {"model": server.url, "concurrency": 1, **PRICES}  # so that the last money goes to the first sample
+        models = [*({"name": name, **paid} for name in "xy"), "scripted:m.jsonl"]
         suite = {"models": models, "benchmarks": ["p.jsonl"], "samples": 2, "limit": 1, "max_cost": 0.35, "output": "s"}
-        suite["concurrency"] = 1  # so that the last money goes to the first sample
         done = run_suite(read_suite(suite), ignore, threading.Event())
     assert (len(service.bill), len(done.results), list(done.failures.values())) == (3, 3, ["1 sample is missing"])
 
