@@ -131,6 +131,22 @@ def test_cut_thinking_is_continued_as_the_text_that_it_was(is_old: bool) -> None
     assert read_lines("r.samples.jsonl")[0]["text"] == LONG.message(Form.OPENED, LONG.tokens)["content"]
 
 
+def test_continuing_needs_no_question_if_the_model_writes_the_start_mark() -> None:
+    whole = LONG.message(Form.TAGGED, LONG.tokens)["content"]
+
+    def tagged(number: int, body: Body) -> Act:
+        last = body["messages"][-1]
+        start = len(last["content"]) if last["role"] == "assistant" else 0
+        text = whole[start : start + body["max_tokens"]]
+        reply = answer(body, "stop" if whole.endswith(text) else "length", message={"content": text})
+        return Act(reply | {"usage": {"prompt_tokens": 10 + start, "completion_tokens": len(text)}})
+
+    write_problems("a")
+    asked(tagged)
+    result, questions = asked(tagged, max_tokens=500)
+    assert (result.passed, questions) == (1, 0)
+
+
 def test_thinking_that_a_server_closes_before_its_prefill_stays_cut() -> None:
     def closing(number: int, body: Body) -> Act:
         if body["messages"][-1] != {"role": "assistant", "content": DRAFT}:

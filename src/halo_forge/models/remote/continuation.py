@@ -44,6 +44,7 @@ class Continuation:
         self._requester = requester
         self._is_possible: bool | None = None
         self._trims = False  # whether the chat template drops white space at the end of a prefill
+        self._shows_start_mark = False  # whether a reply has come with one, so that no template has written it
         self._has_warned = False
         self._test_lock = asyncio.Lock()
         self._preparing = 0  # the stored answers whose continuation still needs short requests
@@ -63,6 +64,7 @@ class Continuation:
         if (whole := await self._requester.ask_once(prompt, _TEST_TOKENS)) is None:
             return None  # this says nothing about prefills, so the next cut answer repeats the test
         thought, said = _parts(whole)
+        self._shows_start_mark = not prompt.answer_start and thinking.thinks(said)
         text = said.removeprefix(prompt.answer_start) or thought
         opening = None if prompt.answer_start else await self._requester.opened_thinking.find(prompt, may_ask=False)
         is_thinking = not thought and self._ends_in_thinking(said, opening)
@@ -197,7 +199,8 @@ class Continuation:
             return None
         if written.reasoning or thinking.read(written.text).answer_start:
             return None
-        return await self._requester.opened_thinking.find(prompt, may_ask=not written.think_tokens)
+        is_known = bool(written.think_tokens) or self._shows_start_mark
+        return await self._requester.opened_thinking.find(prompt, may_ask=not is_known)
 
     def _ends_in_thinking(self, said: str, opening: Opening | None) -> bool:
         """Whether a chat answer's text is unfinished thinking, which no parser has taken out of it."""
