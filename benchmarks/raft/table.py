@@ -31,7 +31,8 @@ def main(words: list[str]) -> None:
 
 def _kept(name: str, directory: Path) -> Any:
     text = (directory / "summary.json").read_text()
-    for private in ("~/.cache", str(cache_root().parent), os.path.abspath(directory.parent), os.path.expanduser("~")):
+    caches = ("~/.cache", str(cache_root().parent), os.environ.get("HF_HOME") or "~/.cache")
+    for private in (*caches, os.path.abspath(directory.parent), os.path.expanduser("~")):
         text = text.replace(private, "…")
     (HERE / f"{name}.json").write_text(text)
     return json.loads(text)
@@ -39,7 +40,7 @@ def _kept(name: str, directory: Path) -> Any:
 
 def _rows(name: str, summary: Any) -> None:
     tests = {"greedy ": summary["greedy"], "": summary["test"]}
-    if read_run(summary).tests_greedily:
+    if summary["greedy"] is None or read_run(summary).tests_greedily:
         del tests["greedy "]
     for prefix, test in tests.items():
         against_base = test["differences"]["final - baseline"]
