@@ -12,6 +12,7 @@ from rich.text import Text
 
 from halo_forge.types import Caveat
 from halo_forge.types.caveat_kinds import CAVEAT_KINDS, Severity, caveat_kind
+from halo_forge.types.episode import Ending
 from halo_forge.types.events import WARNING_LABEL, WarningText
 
 if TYPE_CHECKING:
@@ -69,7 +70,7 @@ def severity_of(caveat: Caveat, result: Result | None = None) -> Severity:
 
 def ending_of(caveat: Caveat) -> str | None:
     """``step_limit`` for a caveat of the kind ``agent_step_limit``; ``None`` if it is not about an episode's ending."""
-    return caveat.kind.removeprefix("agent_") if caveat.kind.startswith("agent_") else None
+    return next((ending.value for ending in Ending if caveat.kind == f"agent_{ending}"), None)
 
 
 def _rank(caveat: Caveat, result: Result | None) -> tuple[float, Severity]:

@@ -654,8 +654,8 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     kinds = (_refused, _context_full, _prompt_too_long, _filtered, _only_reasoning, _cut_off, _other_language, _no_main)
     causes = [caveat for check in (*kinds, _output_cap, _missing_library) for caveat in check(run)]
     causes += (caveat for caveat in _answer_faults(run) if caveat.kind != AnswerFault.CHAT_AS_COMPLETION)
-    if failure.reason == NO_CHANGE:  # an early ending explains only this reason
-        causes += _episodes_cut_short(run)
+    if failure.reason == NO_CHANGE:  # these explain only this reason
+        causes += (*_episodes_cut_short(run), *_no_commands(run))
     if sum(cause.samples or 0 for cause in causes) < failure.samples:
         share = f"{failure.samples} of {run.result.samples.total} samples"
         what = f"{share} failed for one reason: {failure.reason}"

@@ -664,6 +664,9 @@ def test_many_episodes_without_a_command_get_a_warning(without_calls: int, is_wa
     samples = [judged(one, 0, Outcome.WRONG_ANSWER, episode=episode(i)) for i, one in enumerate(PROBLEMS)]
     assert (("agent_no_commands", without_calls, without_calls) in kinds(result(samples))) == is_warned
 
+    Console(file=(shown := io.StringIO()), width=200).print(render(result(samples)))
+    assert ("ran no command" in shown.getvalue()) == is_warned
+
 
 def test_a_temperature_that_was_left_to_the_server_may_be_0() -> None:
     assert kinds(result(all_right(text="int main() {}"), temperature=None)) == []
