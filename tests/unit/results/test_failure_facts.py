@@ -221,7 +221,7 @@ def test_the_terminal_counts_them_and_does_without_the_samples(tmp_path: Path) -
 
     result = hf.run(model, [project(name) for name in "abc"], agent=True, output=tmp_path / "r.json")
     assert any(line.startswith("repeated itself 1 of 2 0 of 1") for line in printed())
-    (unchanged,) = (line for line in printed() if "changed" in line)
+    (unchanged,) = (line for line in printed() if "file was changed" in line)
     assert unchanged.startswith("no_code 2 ")
     (tmp_path / "r.samples.jsonl").unlink()
     assert not any("why it failed" in line for line in printed())
