@@ -114,13 +114,13 @@ class SampleIndex:
                 continue  # its problem is not selected
             if is_resumed and attempt == 1 and scope.has(sample.key) and verdicts[name] == counts[name].n:
                 newer.add(sample.key)
-            is_counted = scope.has(sample.key) and sample.key not in newer
             # A run that has ended early leaves answers out of its score, but their verdicts hold.
-            if not (name in problems if is_cycle else asked.has(sample.key) and sample.key not in newer):
+            is_of_result = asked.has(sample.key) and sample.key not in newer
+            if not (name in problems if is_cycle else is_of_result):
                 why = Dropped.NOT_JUDGED if judged.verdict.score is None else "stored, but not counted in its result"
                 self._dropped[str(why)] += 1
                 continue
-            if attempt == 1 and is_counted:
+            if attempt == 1 and is_of_result and scope.has(sample.key):
                 verdicts[name] += judged.verdict.score is not None
             if (problem := problems[name]).hash not in allowed_hashes:
                 self._dropped["of a problem whose pass can be forged"] += 1
