@@ -439,6 +439,22 @@ def test_a_later_class_without_the_tested_method_replaces_nothing(entry_point: s
     assert extract_program(problem, sample) == right
 
 
+@pytest.mark.parametrize("entry_point", [None, "Stack"])
+def test_a_later_class_that_assigns_its_methods_replaces_the_draft(entry_point: str | None) -> None:
+    draft = "class Stack(list):\n    def push(self, x):\n        self.insert(0, x)\n"
+    right = "class Stack(list):\n    push = list.append\n"
+    problem = Problem("p", "", Language.PYTHON, tests="s = Stack()\ns.push(1)", entry_point=entry_point)
+    assert extract_program(problem, sample_of(Language.PYTHON, draft, right)) == right
+
+
+@pytest.mark.parametrize(("gap", "is_judged"), [("...", False), ("// ...", True), ("", True)])
+def test_a_sketch_of_main_is_an_example_unless_a_program_is_requested(gap: str, is_judged: bool) -> None:
+    function = "int gcd(int a, int b) {\n    return b ? gcd(b, a % b) : a;\n}\n"
+    sample = sample_of(Language.CPP, function, f"int main() {{\n    int g = gcd(4, 6);\n    {gap}\n}}\n")
+    assert ("main" in str(extract_program(Problem("p", "Implement gcd.", Language.CPP), sample))) is is_judged
+    assert "main" in str(extract_program(request(Language.CPP, "program"), sample))
+
+
 def test_a_source_that_a_fence_interrupts_is_one_block() -> None:
     start, rest = "struct Box {\n    int get() {\n", "        return n;\n    }\nprivate:\n    int n;\n};\n"
     sample = Sample("p", 0, f"```cpp\n{start}```cpp\n{rest}```")

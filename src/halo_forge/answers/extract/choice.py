@@ -16,7 +16,7 @@ from typing import NamedTuple
 from halo_forge.answers.extract.assembly import assemble, is_large_enough
 from halo_forge.answers.extract.blocks import Block, looks_like_code
 from halo_forge.answers.extract.code import Code
-from halo_forge.answers.extract.completeness import is_auxiliary, is_incomplete
+from halo_forge.answers.extract.completeness import is_auxiliary, is_incomplete, is_sketch
 from halo_forge.answers.extract.linking import has_several_files, link, without_unused_imports
 from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE
 from halo_forge.answers.extract.top_level import Kind, TopLevel
@@ -106,7 +106,7 @@ def _tested_program(codes: list[Code], expected: ExpectedProgram) -> list[TopLev
     if entry_point:
         conditions = _conditions_for_function(entry_point)
     elif any(code.defined & called for code in codes):
-        conditions = _conditions_for_names(called - classes)
+        conditions = _conditions_for_names(called - classes, classes)
     else:
         conditions = _conditions_for_program(codes, expected.has_input)
     candidate_indices = _best_candidates(codes, conditions)
@@ -159,7 +159,7 @@ def _is_example(block: TopLevel, blocks: list[TopLevel], request: Request) -> bo
     if not block.size or not any(block.needs & (other.definitions | other.code.defined) for other in others):
         return False
     if block.has_only_main:
-        return request is Request.PART
+        return request is Request.PART or (request is Request.UNCLEAR and is_sketch(block.code))
 
     declared = block.names(Kind.DECLARATION)
     is_header = not block.has(Kind.STATEMENT) and any(other.needs & declared for other in others)
@@ -259,12 +259,16 @@ def _conditions_for_function(entry_point: str) -> Iterator[_Condition]:
     yield lambda code: bool(code.defined) and path[-1] not in code.undefined  # the function has a different name
 
 
-def _conditions_for_names(tested_names: frozenset[str]) -> Iterator[_Condition]:
+def _conditions_for_names(tested_names: frozenset[str], classes: set[str]) -> Iterator[_Condition]:
+    def has_tested_name(code: Code) -> bool:
+        assigned = code.bound if code.defined & classes else set()  # a method such as `push = list.append`
+        return bool((code.defined | assigned) & tested_names)
+
     def is_method_without_class(code: Code) -> bool:
         return _METHOD.search(code.masked) is not None and "class " not in code.masked
 
-    yield lambda code: bool(code.defined & tested_names) and not is_method_without_class(code)
-    yield lambda code: bool(code.defined & tested_names)
+    yield lambda code: has_tested_name(code) and not is_method_without_class(code)
+    yield has_tested_name
 
 
 def _conditions_for_program(codes: list[Code], has_input: bool) -> Iterator[_Condition]:

@@ -43,6 +43,11 @@ def is_auxiliary(code: Code) -> bool:
     return all(_SETUP_LINE.match(line) for line in code.text.split("\n") if line.strip())
 
 
+def is_sketch(code: Code) -> bool:
+    """Whether a block has three dots in place of code, and not only in a comment."""
+    return _OMISSION.search(code.masked) is not None
+
+
 def is_incomplete(code: Code, name: str | None, earlier: Iterable[Code]) -> bool:
     """Whether a block lacks code: the body of function `name`, its end, or parts that it omits on purpose."""
     if code.masked.count("{") > code.masked.count("}"):
