@@ -59,6 +59,15 @@ def test_a_cut_answer_of_a_model_that_does_not_think_passes() -> None:
     assert (result.passed, questions, result.run_record.model.thinking_opened) == (3, 1, None)
 
 
+def test_a_finished_answer_that_is_also_sent_as_the_reasoning_passes() -> None:
+    def twice(number: int, body: Body) -> Act:
+        return Act(answer(body, message={"content": RIGHT, "reasoning_content": RIGHT}))
+
+    write_problems("a")
+    assert asked(twice, max_tokens=500)[0].passed == 1
+    assert asked(twice, max_tokens=500, rejudge=True)[0].passed == 1
+
+
 def test_the_question_stays_within_the_spending_limit() -> None:
     write_problems("abc")
     with serving(thinker()) as server:

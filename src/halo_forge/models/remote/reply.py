@@ -2,7 +2,7 @@
 
 A reply that does not hold the model's whole answer raises `AnswerFailed`, whatever its HTTP status. A model's reasoning
 is kept apart from its answer, and counted in its tokens. If there is only reasoning, it becomes the text, after a
-``<think>`` that is never closed, so that draft code in it is not judged as the answer. Content that only repeats the
+``<think>`` that is never closed, so that draft code in it is not judged as the answer. Content that only repeats cut
 reasoning counts as none. An answer whose tokens reach the limit or the context is cut, whatever its finish reason.
 
 Ollama aborts an answer that repeats one token. The text up to there is the model's whole answer.
@@ -239,9 +239,8 @@ class ReplyReader:
             )
         text, reasoning = "".join(answer.text), "".join(answer.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
-        # A stream that we have closed may be in the middle of its copy.
-        is_copy = repeats_thinking(text, reasoning) or (self.is_done and answer.may_repeat_reasoning)
-        text = "" if is_copy and not thinks(text) else text
+        if self._is_copy_of_cut_thinking(answer, finish, usage):
+            text = ""
 
         calls, broken_call = answer.calls.finish()
         if not calls and not broken_call and _normalized_reason(answer.reason) in _TOOL_CALL_REASONS:
@@ -271,6 +270,16 @@ class ReplyReader:
         if text.strip() or choice.tool_calls or choice.broken_call or finish is FinishReason.FILTERED:
             return choice
         return self._handle_empty_answer(choice, has_looped=answer.reason == REPETITION)
+
+    def _is_copy_of_cut_thinking(self, answer: PartialAnswer, finish: FinishReason, usage: Usage) -> bool:
+        """Whether the text only repeats thinking that has not ended. A gateway may send a whole answer twice too."""
+        text = "".join(answer.text)
+        if thinks(text):
+            return False
+        if self.is_done:  # we have closed the stream, possibly in the middle of the copy
+            return answer.may_repeat_reasoning
+        has_ended = finish.is_complete and not self._has_reached_limit(usage, "", has_calls=False)
+        return not has_ended and repeats_thinking(text, "".join(answer.reasoning))
 
     def _has_reached_limit(self, usage: Usage, text: str, *, has_calls: bool) -> bool:
         """Whether the counts show that the token limit or the context has ended an answer."""
