@@ -139,7 +139,7 @@ def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
             continue
         text = text_of(message)
         yield "" if repeats_thinking(text, thinking_of(message)) else text
-        if thinking.read(text).answer is None:  # a parser has found these calls in the thinking
+        if thinking.has_unfinished_thinking(text):  # a parser has found these calls in the thinking
             continue
         for call in message.get("tool_calls") or ():
             arguments = call.get("function", call).get("arguments")

@@ -61,6 +61,18 @@ def test_a_call_in_finished_thinking_is_a_format_error(config: AgentConfig, thou
     assert "only in its thinking" in prompts[1].messages[-1].content
 
 
+def test_thinking_that_recalls_a_command_ends_the_episode(tmp_path: Path) -> None:
+    block = "```bash\none\n```"
+    summary = reply("I have run it.", reasoning=f"I ran\n{block}\nand it worked.")
+    sample, prompts = play(tmp_path, reply(block), summary, config=TEXT)
+    assert (sample.text, ending(sample), len(prompts)) == ("one", "finished", 2)
+
+
+def test_a_call_after_prose_that_shows_a_start_mark_is_run(tmp_path: Path) -> None:
+    sample, _ = play(tmp_path, reply("The log starts with\n<think>\nso I strip it.", "one"))
+    assert (sample.text, ending(sample)) == ("one", "finished")
+
+
 def test_thinking_in_a_message_of_its_own_is_stored_without_the_tokens_after_it(tmp_path: Path) -> None:
     sample, _ = play(tmp_path, reply(f"{HARMONY.start}hm{HARMONY.closing}```bash\ntrue\n```"), config=TEXT)
     assert sample.episode is not None

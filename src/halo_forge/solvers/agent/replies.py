@@ -60,9 +60,11 @@ def _parse_calls(reply: Reply, step: Step, config: AgentConfig, number: int) -> 
         return ParsedCalls(error=_empty_reply_error(step, is_text=is_text))
     if has_unparsed_call(answer):
         return ParsedCalls(error="The reply has a tool call in its text, where it could not be parsed.")
-    if number == 0 and _OPENS_BLOCK.search(answer):  # after the first step, a block is more likely part of a summary
+
+    is_first = number == 0  # after the first step, a block is more likely part of a summary
+    if is_first and _OPENS_BLOCK.search(answer):
         return ParsedCalls(error="The reply has a command in a code block, and not in a tool call.")
-    has_block_in_thinking = is_text and _parse_text_calls(step.reasoning or "", config).calls
+    has_block_in_thinking = is_first and is_text and _parse_text_calls(step.reasoning or "", config).calls
     if has_block_in_thinking or has_call_in_thinking(step.reasoning, [BASH]):
         return ParsedCalls(error=CALL_IN_THINKING)
     return parsed
