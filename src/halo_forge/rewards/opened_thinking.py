@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any
 
-from halo_forge.answers.opened_thinking import Opening, OpeningEvidence, breaks_off
+from halo_forge.answers.opened_thinking import Opening, OpeningEvidence
 from halo_forge.rewards.episodes import Text, text_of, thinking_of
 from halo_forge.types import FinishReason, thinking
 
@@ -84,11 +84,7 @@ def _has_lost_empty_thinking(episode: Text, finish: FinishReason, batch: Opening
 
     Some of TRL's parsers also leave cut thinking in the content, so only the message's end tells the two apart.
     """
-    if isinstance(episode, str) or batch.opened:
-        return False
-    if finish is FinishReason.UNKNOWN:
-        return batch.has_parser and not breaks_off(text_of(_last_reply(episode)))
-    return finish.is_complete
+    return not isinstance(episode, str) and finish.is_complete and batch.has_parser and not batch.opened
 
 
 def _last_reply(episode: Text) -> Mapping[str, Any]:

@@ -396,11 +396,17 @@ def test_token_ids_may_be_missing() -> None:
 
 def test_an_answer_after_empty_thinking_that_the_trainer_has_removed_is_rewarded() -> None:
     ids = [[5, 6, 2], [5, 6, 7, 2], [5, 6, 7, 8]]  # 2 ends an answer, and the limit is 4
-    answers = [said(RIGHT), said(RIGHT), said(f"A first attempt:\n```python\n{RIGHT}```")]
+    parsed = [{"role": "assistant", "reasoning_content": "Easy.", "content": RIGHT}]
+    answers = [parsed, said(RIGHT), said(f"A first attempt:\n```python\n{RIGHT}```")]
     assert code_reward(["?"] * 3, answers, tests=[TESTS] * 3, completion_ids=ids, thinking_opened=True) == [1, 1, 0]
 
+
+def test_without_both_signs_of_removed_thinking_a_draft_earns_nothing() -> None:
+    reward = partial(code_reward, ["?"] * 2, tests=[TESTS] * 2, thinking_opened=True)
     parsed = [{"role": "assistant", "reasoning_content": "Easy.", "content": RIGHT}]
-    assert code_reward(["?"] * 2, [parsed, said(RIGHT)], tests=[TESTS] * 2, thinking_opened=True) == [1, 1]
+    draft = said(f"Let me try\n```python\n{RIGHT}```\nBut that may be wrong.")
+    assert reward([parsed, draft]) == [1, 0]
+    assert reward([draft, draft], completion_ids=[[5, 2], [5, 6, 7]]) == [0, 0]
 
 
 def test_the_other_completions_show_the_opening_but_a_stray_end_mark_does_not() -> None:
@@ -413,6 +419,12 @@ def test_a_call_that_the_trainer_has_found_in_cut_thinking_earns_nothing() -> No
     call = {"function": {"name": "run", "arguments": {"code": RIGHT}}}
     cut, at_once = ([{"role": "assistant", "content": text, "tool_calls": [call]}] for text in ("But first", ""))
     assert code_reward(["?"] * 2, [cut, at_once], tests=[TESTS] * 2, thinking_opened=True) == [0, 1]
+
+
+def test_a_call_after_prose_that_shows_a_start_mark_is_rewarded() -> None:
+    call = {"function": {"name": "run", "arguments": {"code": RIGHT}}}
+    message = {"role": "assistant", "content": "The log starts with\n<think>\nso I strip it.", "tool_calls": [call]}
+    assert code_reward(["?"], [[message]], tests=[TESTS]) == [1]
 
 
 def test_projects_are_rewarded_with_one_warning_unless_they_are_allowed(caplog: pytest.LogCaptureFixture) -> None:
