@@ -217,6 +217,8 @@ def _package_differences(results: Sequence[Result]) -> Iterator[str]:
 def _unfinished_note(results: Sequence[Result]) -> Iterator[str]:
     if len(results) > 1 and any(result.is_partial or result.beginning for result in results):
         yield f"all rates cover only the problems that every run has judged so far: {len(common_problems(results))}"
+        if len({result.total for result in results}) > 1:
+            yield "tokens, costs and times are those of each whole result"
     elif len(results) > 1 and (lost := len(asked_problems(results)) - len(common_problems(results))):
         yield f"all rates leave out {pluralise(lost, 'problem')} for which a run has no verdict"
 

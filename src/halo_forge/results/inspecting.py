@@ -65,12 +65,17 @@ def _kind_of(failure: JudgedSample) -> FailureKind:
 
 
 def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
-    """The partial result and the overview of a running or stopped run, from one pass over its files."""
+    """The partial result and the overview of a running or stopped run."""
     watch, overview = RunWatch(files), Overview()
     overview.add(watch.read_new())
+    result = watch.result()
+    if result.beginning is not None:  # the failures are those that the score counts
+        overview = Overview()
+        overview.add(StoreFollower(files, result.scope({name for name, _ in watch.store.judged}).has).read_new())
+
     overview.playing = tuple(watch.store.playing.values())
     overview.writing = read_writing([watch.store, *map(StoreFollower, files.of_all_tries())], watch.state)
-    return watch.result(), overview
+    return result, overview
 
 
 def overview_of(result: Result) -> Overview:

@@ -18,6 +18,7 @@ from halo_forge.errors import Cancelled, HaloForgeError, TimeIsUp
 from halo_forge.report.plan_text import full_text
 from halo_forge.results.companion_files import has_its_verdicts
 from halo_forge.results.find import load_results
+from halo_forge.results.inspecting import overview_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
 from halo_forge.runs.experiments import rounds
@@ -141,7 +142,8 @@ def test_a_comparison_uses_the_problems_that_all_have(monkeypatch: pytest.Monkey
     assert comparison.gate
 
 
-def test_a_stopped_run_is_shown_by_the_same_rule_and_passes_no_gate() -> None:
+def test_a_stopped_run_is_shown_by_the_same_rule_and_passes_no_gate(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.runs.pipeline._BEFORE_STOP_S", 0)  # or the stop would withdraw the failures
     cancel = threading.Event()
 
     def listener(event: Event) -> None:
@@ -150,7 +152,7 @@ def test_a_stopped_run_is_shown_by_the_same_rule_and_passes_no_gate() -> None:
 
     with serving(model(fails=ORDER)) as server:
         run(model=server.url, samples=1, output="bad.json")
-    with serving(model(stalls=[ORDER[12]])) as server, pytest.raises(Cancelled):
+    with serving(model([ORDER[12]], fails=[ORDER[0], ORDER[15]])) as server, pytest.raises(Cancelled):
         execute(spec(model=server.url, samples=1, concurrency=4), listener, cancel)
 
     results = load_results(["bad.json", "r.json"], unfinished=True).results
@@ -158,6 +160,10 @@ def test_a_stopped_run_is_shown_by_the_same_rule_and_passes_no_gate() -> None:
     assert [(row.total, row.pass_at_k[1].low is not None) for row in comparison.rows] == [(12, True), (12, True)]
     assert comparison.gate is not None
     assert comparison.gate.outcome is GateOutcome.UNDECIDED
+    assert "tokens, costs and times are those of each whole result" in comparison.remarks
+
+    listed = [name for names in overview_of(results[1]).failed.values() for name in names]
+    assert listed == [ORDER[0]]  # the other failure comes after the slow answer
 
 
 def test_answers_after_a_slow_one_are_exported(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -277,6 +283,7 @@ def test_a_suite_reuses_a_run_and_its_folder_is_ranked_without_the_original() ->
         run_suite(suite, events := Events(), threading.Event())
     assert len(server.asked) == 40
     assert any("are used" in note for note in events.notes)
+    assert sum("does not show its weights; add --fresh" in note for note in events.notes) == 1
     assert sorted(hf.compare("results").models) == ["a", "b"]
 
 
