@@ -1,6 +1,6 @@
 """The version of halo-forge, and the revisions of its judge and its prompts."""
 
-__version__ = "1.7.0"
+__version__ = "1.8.0"
 
 JUDGE_REVISION = 20
 """Is stored with each verdict. Raise it by one in every change that can give the same answer another verdict, and then
