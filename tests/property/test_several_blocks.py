@@ -431,7 +431,9 @@ def test_a_header_gets_no_includes_from_the_main_file(judges: Judges, header_inc
 
 
 @pytest.mark.parametrize("entry_point", [None, "Solution", "Solution().spread", "spread"])
-@pytest.mark.parametrize("body", ["", "        return 0\n", "        return 0\n\nprint(Solution().vowels())\n"])
+@pytest.mark.parametrize(
+    "body", ["", "        spread = 0\n", "        return 0\n", "        return 0\n\nprint(Solution().vowels())\n"]
+)
 def test_a_later_class_without_the_tested_method_replaces_nothing(entry_point: str | None, body: str) -> None:
     right = "class Solution:\n    def spread(self):\n        return 6\n"
     problem = Problem("p", "", Language.PYTHON, tests="assert Solution().spread() == 6", entry_point=entry_point)
@@ -447,7 +449,10 @@ def test_a_later_class_that_assigns_its_methods_replaces_the_draft(entry_point: 
     assert extract_program(problem, sample_of(Language.PYTHON, draft, right)) == right
 
 
-@pytest.mark.parametrize(("gap", "is_judged"), [("...", False), ("// ...", True), ("", True)])
+@pytest.mark.parametrize(
+    ("gap", "is_judged"),
+    [("...", False), ("int v[] = {1, ...};", False), ("// ...", True), ("try {} catch (...) {}", True)],
+)
 def test_a_sketch_of_main_is_an_example_unless_a_program_is_requested(gap: str, is_judged: bool) -> None:
     function = "int gcd(int a, int b) {\n    return b ? gcd(b, a % b) : a;\n}\n"
     sample = sample_of(Language.CPP, function, f"int main() {{\n    int g = gcd(4, 6);\n    {gap}\n}}\n")

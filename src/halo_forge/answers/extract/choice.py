@@ -261,7 +261,7 @@ def _conditions_for_function(entry_point: str) -> Iterator[_Condition]:
 
 def _conditions_for_names(tested_names: frozenset[str], classes: set[str]) -> Iterator[_Condition]:
     def has_tested_name(code: Code) -> bool:
-        assigned = code.bound if code.defined & classes else set()  # a method such as `push = list.append`
+        assigned = code.class_attributes if code.defined & classes else set()  # a method: `push = list.append`
         return bool((code.defined | assigned) & tested_names)
 
     def is_method_without_class(code: Code) -> bool:

@@ -34,6 +34,8 @@ _VARIABLES = re.compile(
     r"|^(?:(?:const|let|var|export)[ \t]+)*+[\[{(]?([A-Za-z_$][\w$, \t]*+)[\]})]?[ \t]*+(?::[^=\n]*+)?=(?![=>])",
     re.M,
 )
+# The body of a class of Python, and the indentation of its first line.
+_CLASS_BODY = re.compile(r"^class\b.*+\n(?:[ \t]*+\n)*+(?P<indent>[ \t]++).*+(?:\n(?![^ \t\n]).*+)*+", re.M)
 # All places that bind names: assignments, loops, parameters.
 _BINDS = re.compile(
     r"(?:^|[;:{,])[ \t]*+([\w$*][\w$*, \t]{0,200}+)(?::[^=\n,]{0,200}+)?=(?![=>])"  # a, b =
@@ -128,6 +130,12 @@ class Code:
         """The variables that a script assigns outside functions."""
         matches = _VARIABLES.finditer(self.masked) if self.is_script else ()
         return {name for match in matches for name in _WORD.findall(match[1] or match[2])} - self.imported
+
+    @cached_property
+    def class_attributes(self) -> set[str]:
+        """The names that the classes of a Python script assign outside their methods."""
+        bodies = _CLASS_BODY.finditer(self.masked)
+        return {name for body in bodies for name in re.findall(rf"^{body['indent']}(\w++) *+=", body[0], re.M)}
 
     @cached_property
     def words(self) -> set[str]:

@@ -21,6 +21,7 @@ _DIFF = re.compile(r"^@@ |^-[^\n]*\n\+", re.M)  # a hunk's header, or a - line a
 _RUNS_SCRIPT = re.compile(r"(?:^|[|;&(])[ \t]*(?:(?:bash|sh|source|time|\.)[ \t]+)?(?:\./\S|[\w./-]+\.sh\b)", re.M)
 # Three dots in place of omitted code: in a comment, or on a separate line that is not the whole body of a declaration.
 _OMISSION = re.compile(r"^[ \t]*+(?:#|//|/\*)[ \t]*(?:\.{3}|\u2026)|[^:\s][ \t]*\n\s*(?:\.{3}[ \t]*$|\u2026)", re.M)
+_OMITTED_VALUE = re.compile(r"[{,=]\s*+\.{3}\s*+[};]")  # {1, 2, ...} or x = ...;
 # A template for a function's name: at the end of the code, its body is missing, or is only ..., pass or {}.
 _EMPTY_FUNCTION = (
     r"\b{}[ \t]*\([^\n{{]{{0,300}}(?::[ \t]*\n\s*(?:\.{{3}}|pass\b|raise NotImplementedError[^\n]*+)?|\{{)[\s}}]*\Z"
@@ -45,7 +46,7 @@ def is_auxiliary(code: Code) -> bool:
 
 def is_sketch(code: Code) -> bool:
     """Whether a block has three dots in place of code, and not only in a comment."""
-    return _OMISSION.search(code.masked) is not None
+    return bool(_OMISSION.search(code.masked) or _OMITTED_VALUE.search(code.masked))
 
 
 def is_incomplete(code: Code, name: str | None, earlier: Iterable[Code]) -> bool:
