@@ -19,7 +19,6 @@ from typing import Any
 
 from halo_forge.answers.extract import extract_code, extract_program
 from halo_forge.answers.extract.completions import is_chat_answer
-from halo_forge.answers.opened_thinking import repeats_thinking
 from halo_forge.problems.code_prompts import code_at_end
 from halo_forge.types import Language, Problem, Sample, SampleForm, Turn, thinking
 
@@ -138,7 +137,7 @@ def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
         if message.get("role", "assistant") != "assistant":
             continue
         text = text_of(message)
-        yield "" if repeats_thinking(text, thinking_of(message)) else text
+        yield text
         if thinking.has_unfinished_thinking(text):  # a parser has found these calls in the thinking
             continue
         for call in message.get("tool_calls") or ():

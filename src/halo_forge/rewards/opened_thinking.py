@@ -2,6 +2,7 @@
 
 Without it, a completion that is cut off while thinking looks like an answer, and a draft in it would be rewarded.
 The setting ``thinking_opened`` says whether they did, or else each prompt, or else the other completions.
+A message whose content only repeats its cut thinking loses that content, for the same reason.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any
 
-from halo_forge.answers.opened_thinking import Opening, OpeningEvidence
+from halo_forge.answers.opened_thinking import Opening, OpeningEvidence, repeats_thinking
 from halo_forge.rewards.episodes import Text, text_of, thinking_of
 from halo_forge.types import FinishReason, thinking
 
@@ -56,7 +57,9 @@ def with_opened_thinking(
     tagged = []
     for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
         opening = Opening(is_stated=True) if is_stated else unstated.opening
-        if opening is None or _has_lost_empty_thinking(episode, finish, batch):
+        if not isinstance(episode, str) and not finish.is_complete and _is_copy(_last_reply(episode)):
+            tagged.append([{**message, "content": ""} if _is_copy(message) else message for message in episode])
+        elif opening is None or _has_lost_empty_thinking(episode, finish, batch):
             tagged.append(episode)
         elif isinstance(episode, str):
             tagged.append(_with_opening_tag(episode, opening, finish))
@@ -85,6 +88,11 @@ def _has_lost_empty_thinking(episode: Text, finish: FinishReason, batch: Opening
     Some of TRL's parsers also leave cut thinking in the content, so only the message's end tells the two apart.
     """
     return not isinstance(episode, str) and finish.is_complete and batch.has_parser and not batch.opened
+
+
+def _is_copy(message: Mapping[str, Any]) -> bool:
+    """Whether a message's content only repeats its thinking, as some servers send it after cut thinking."""
+    return repeats_thinking(text_of(message), thinking_of(message))
 
 
 def _last_reply(episode: Text) -> Mapping[str, Any]:

@@ -390,6 +390,14 @@ def test_thinking_that_the_trainer_has_parsed_is_not_opened_again() -> None:
     assert code_reward(["?"] * 2, [parsed, said(DRAFT)], tests=[TESTS] * 2, thinking_opened=True) == [1.0, 0.0]
 
 
+def test_content_that_repeats_the_thinking_counts_only_if_it_has_ended() -> None:
+    twice = [{"role": "assistant", "reasoning_content": RIGHT, "content": RIGHT}]
+    reward = partial(code_reward, ["?"] * 2, [twice] * 2, tests=[TESTS] * 2)
+    assert reward(completion_ids=[[5, 2], [5, 6, 7]]) == [1, 0]
+    assert reward() == [0, 0]
+    assert reward(thinking_opened=False) == [1, 1]
+
+
 def test_token_ids_may_be_missing() -> None:
     assert code_reward(["?"] * 2, [said(RIGHT)] * 2, tests=[TESTS] * 2, completion_ids=[None, None]) == [1, 1]
 
