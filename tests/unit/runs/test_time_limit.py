@@ -283,7 +283,7 @@ def test_a_suite_reuses_a_run_and_its_folder_is_ranked_without_the_original() ->
         run_suite(suite, events := Events(), threading.Event())
     assert len(server.asked) == 40
     assert any("are used" in note for note in events.notes)
-    assert sum("does not show its weights; add --fresh" in note for note in events.notes) == 1
+    assert any("same weights was not checked" in note and "add --fresh" in note for note in events.notes)
     assert sorted(hf.compare("results").models) == ["a", "b"]
 
 

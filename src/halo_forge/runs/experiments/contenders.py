@@ -123,10 +123,6 @@ class SampledModel:
             else:
                 self._is_copy = True
                 self.listener(Note(f"note: the samples of {original} are used"))
-                model = result.run_record.model
-                if model.engine == "openai" and not (model.sha256 or model.fingerprint):
-                    advice = "add --fresh if they have changed since that run"
-                    self.listener(Note(f"warning: the server of {self.name} does not show its weights; {advice}"))
                 return result
         return None
 
