@@ -54,7 +54,7 @@ def with_opened_thinking(
     if unstated.opening is not None:
         _warn_of_guess(unstated.opening.marks)
 
-    tagged = []
+    tagged: list[Text] = []
     for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
         opening = Opening(is_stated=True) if is_stated else unstated.opening
         if not isinstance(episode, str) and not finish.is_complete and _is_copy(_last_reply(episode)):
