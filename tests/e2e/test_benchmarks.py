@@ -79,7 +79,8 @@ PATHS = {"program": HALO_FORGE, "source": ROOT / "src"}
 PACKAGES = {"cluster.py": "ray", "protocols.py": "transformers"} | dict.fromkeys(
     ("agent_grpo.py", "raft/interrupted.py", "raft/many_problems.py", "raft/memory.py"), "trl"
 )
-WITH_GOALS = ("busy.py", "compare.py", "hardware.py", "html_report.py")  # they exit with 1 if a speed is missed
+# These exit with 1 if a speed is missed. Each has a text that it prints only after it has measured.
+WITH_GOALS = {"busy.py": "|", "compare.py": "the whole process", "hardware.py": "|", "html_report.py": "|"}
 
 
 def cited() -> set[str]:
@@ -174,7 +175,7 @@ def test_a_script_runs_at_a_tiny_size(name: str, inputs: Path, request: pytest.F
     command, environment = [sys.executable, str(SCRIPTS[name]), *words], os.environ | {"PYTHONPATH": search_path}
     done = subprocess.run(command, cwd=inputs, env=environment, capture_output=True, text=True, check=False)
 
-    has_missed_a_goal = name in WITH_GOALS and done.returncode == 1 and "|" in done.stdout
+    has_missed_a_goal = name in WITH_GOALS and done.returncode == 1 and WITH_GOALS[name] in done.stdout
     assert done.returncode == 0 or (has_missed_a_goal and "Traceback" not in done.stderr), done.stdout + done.stderr
     if name in LACKING:
         pytest.skip(f"the benchmark needs {LACKING[name]}")

@@ -76,7 +76,14 @@ def pages() -> Iterator[object]:
             yield pytest.param(quick, id=name, marks=engine_marks(quick))
         if quick != blocks:
             marks = [pytest.mark.nightly, pytest.mark.timeout(LONGEST_S), *engine_marks(blocks)]
-            yield pytest.param(blocks, id=f"{name}-whole", marks=marks)
+            yield pytest.param(with_one_model(blocks), id=f"{name}-whole", marks=marks)
+
+
+def with_one_model(blocks: list[Block]) -> list[Block]:
+    """If a nightly block gets the real built-in model, all do, because it may extend their runs."""
+    if not any("nightly" in block.marks and BUILT_IN in block.text for block in blocks):
+        return blocks
+    return [Block(block.marks | {"nightly": ""}, block.text) for block in blocks]
 
 
 def engine_marks(blocks: list[Block]) -> list[pytest.MarkDecorator]:
