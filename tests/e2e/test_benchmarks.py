@@ -80,7 +80,7 @@ PACKAGES = {"cluster.py": "ray", "protocols.py": "transformers"} | dict.fromkeys
     ("agent_grpo.py", "raft/interrupted.py", "raft/many_problems.py", "raft/memory.py"), "trl"
 )
 # These exit with 1 if a speed is missed. Each has a text that it prints only after it has measured.
-WITH_GOALS = {"busy.py": "|", "compare.py": "the whole process", "hardware.py": "|", "html_report.py": "|"}
+WITH_GOALS = {"busy.py": "|", "compare.py": "whole process", "hardware.py": "|", "html_report.py": "whole process"}
 
 
 def cited() -> set[str]:
