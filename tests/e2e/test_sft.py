@@ -190,14 +190,15 @@ def test_mistakes_leave_nothing_behind(ready: CommandLine) -> None:
 @TRAINABLE
 @pytest.mark.nightly
 def test_an_export_that_would_fail_is_refused_before_the_training(ready: CommandLine) -> None:
-    """Only writing the file shows that halo-forge does not know how this tokenizer splits a text."""
+    """Only writing the file shows that neither halo-forge nor the converter knows how this tokenizer splits text."""
     file = ready.directory / "model" / "tokenizer.json"
     tokenizer = json.loads(file.read_text())
     steps = [{"type": "Punctuation", "behavior": "Isolated"}, tokenizer["pre_tokenizer"]]  # it loses no text
     file.write_text(json.dumps(tokenizer | {"pre_tokenizer": {"type": "Sequence", "pretokenizers": steps}}))
     answer = ready(*TRAIN, "--export", "gguf", timeout=LONG_S)
     assert answer.status == 2
-    assert "--export: the model: its tokenizer is not byte-level BPE" in answer.err
+    assert "error: --export: " in answer.err
+    assert "pre-tokenizer was not recognized" in answer.err
     assert "answers to learn" not in answer.err
     assert not (ready.directory / "models").exists()
 
