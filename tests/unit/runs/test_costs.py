@@ -52,7 +52,8 @@ class Service:
 
     def __call__(self, number: int, body: Body) -> Act:
         draw = random.Random(f"{prompt_of(body)} {body.get('seed')}")
-        tokens = min(draw.choice(self.lengths), body["max_tokens"])
+        # An answer that reaches the limit would be cut, whatever its finish reason says.
+        tokens = min(draw.choice(self.lengths), body["max_tokens"] - 1)
         self.bill.append(tokens / 10_000)
         choice = {"message": {"content": draw.choice([RIGHT, WRONG])}, "finish_reason": "stop"}
         usage = {"prompt_tokens": 20, "completion_tokens": tokens, **self.stated}
