@@ -11,6 +11,7 @@ from halo_forge.results.answer_faults import AnswerFault, fault_of
 from halo_forge.types import Outcome, PromptStyle, Sample, Verdict
 from support.asking import CODE, PROBLEM, ask
 from support.serving import Act, Body, answer, delta, serving, stream
+from support.thinking_forms import is_question
 
 
 def listing(**card: object) -> dict[str, Body]:
@@ -62,6 +63,18 @@ def test_streams_that_break_beside_others_are_sent_one_at_a_time() -> None:
 
     with serving(only_alone) as server:
         assert [sample.error for sample in ask(server, count=4)] == [None] * 4
+
+
+def test_the_question_after_a_cut_answer_breaks_no_stream_that_runs_alone() -> None:
+    def only_alone(number: int, body: Body) -> Act:
+        if is_question(body):
+            return Act(answer(body, message={"content": "OK"}), after_s=0.2)
+        end = [delta("length")] if server.at_once == 1 else []
+        return replace(stream(delta(content="Yes"), *end), after_s=0.2 if end else 0)
+
+    with serving(only_alone) as server:
+        assert [sample.error for sample in ask(server, count=4)] == [None] * 4
+    assert any(is_question(one.body) for one in server.asked)
 
 
 def test_the_shortcut_for_plain_events_changes_no_sample(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -186,7 +186,8 @@ class Requester:
         await self._fit_context(prompt)
         request = Request(prompt)
         try:
-            return await self._sender(self.format).short_answer(request, max_tokens, self._refusal_test(request))
+            async with self._throttle.slot():  # or it would break an answer that has to run alone
+                return await self._sender(self.format).short_answer(request, max_tokens, self._refusal_test(request))
         except (RequestRejected, NoAnswer, Refused):
             return None
 
