@@ -76,6 +76,18 @@ def test_the_question_stays_within_the_spending_limit() -> None:
     assert LIMIT < question["max_tokens"] <= 0.05 / 10e-6 / 2
 
 
+@pytest.mark.parametrize(("limit", "allowed"), [(8, 512), (300, 2400)])
+def test_the_question_takes_no_longer_than_a_few_answers(limit: int, allowed: int) -> None:
+    def endless(number: int, body: Body) -> Act:
+        reply = answer(body, "length", message={"content": DRAFT})
+        return Act(reply | {"usage": {"prompt_tokens": 5, "completion_tokens": body["max_tokens"]}})
+
+    write_problems("a")
+    with serving(endless) as server:
+        run(model=server.url, samples=1, max_tokens=limit)
+    assert [one.body["max_tokens"] for one in server.asked if is_question(one.body)] == [allowed]
+
+
 def test_a_reply_that_stops_within_its_thinking_does_not_decide_for_the_cut_ones() -> None:
     def stops_first(number: int, body: Body) -> Act:
         return Act(answer(body, message={"content": "I give up."})) if number == 0 else thinker()(number, body)

@@ -55,6 +55,8 @@ _log = logging.getLogger(__name__)
 
 _SAMPLES_PER_REQUEST = 4  # only for servers that report the token ids of each sample
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
+# A model that never stops must not delay a run of short answers for an hour.
+_MIN_QUESTION_TOKENS, _ANSWERS_PER_QUESTION = 512, 8
 _BREAKS_BEFORE_ALONE = 3  # some servers drop an answer as soon as the next request waits. Fewer breaks are often chance
 _REJECTIONS_BEFORE_OTHER_ECHO = 2  # one rejection may be chance
 
@@ -193,7 +195,10 @@ class Requester:
 
     async def _ask_within_limits(self, prompt: Prompt, max_tokens: int) -> Choice | None:
         context = self.limits.context or self.checks.context
-        limits = (max_tokens, self.limits.cap, context and context // 2, self._spending.affordable_tokens(share=0.5))
+        affordable = self._spending.affordable_tokens(share=0.5)
+        answer_tokens = tokens_left(prompt, self.settings, self.format.style)
+        in_proportion = max(_MIN_QUESTION_TOKENS, _ANSWERS_PER_QUESTION * answer_tokens)
+        limits = (max_tokens, self.limits.cap, context and context // 2, affordable, in_proportion)
         return await self.ask_once(prompt, min(filter(None, limits)))
 
     async def _with_marked_thinking(self, prompt: Prompt, fmt: RequestFormat, choices: list[Choice]) -> list[Choice]:
