@@ -116,7 +116,7 @@ def test_a_program_passes_and_its_episode_is_stored_as_it_happened(
 
     assert [body["error"] for body in refused if body["messages"][0]["role"] == "system"] == []
     assert any("Roles must alternate" in body["error"] for body in refused)  # in the test before the run
-    ending = Ending.FORMAT_ERRORS if program in END_AT_A_CUT else Ending.FINISHED
+    ending = Ending.TOKEN_LIMIT if program in END_AT_A_CUT else Ending.FINISHED
     assert (result.passed, episode.ending, episode.warnings) == (1, ending, ())
     labelled = zip(rebuilt_bodies(episode), (step.aside for step in episode.steps), strict=True)
     assert dict(labelled) == {essence(body): kind for body, kind in script.played}
