@@ -43,7 +43,8 @@ def plain_step(reply: Reply) -> Step:
 
 def call_error(reply: Reply) -> str | None:
     """Why the calls that the server has parsed can't be run, whatever their tools are."""
-    if reply.tool_calls and thinking.has_unfinished_thinking(reply.text):  # it has a parser for calls, but not for that
+    # The server may have a parser for calls, but none for thinking.
+    if reply.tool_calls and thinking.has_unfinished_thinking(reply.text):
         return CALL_IN_THINKING
     return reply.broken_call
 
