@@ -87,8 +87,8 @@ mutants: $(VENV)/installed-dev
 
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
-NIGHTLY := limits unit verdicts properties precompiled-cpp precompiled-rest contract disturbed e2e \
-	plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
+NIGHTLY := limits unit verdicts properties precompiled-cpp-1 precompiled-cpp-2 precompiled-rest contract \
+	disturbed e2e plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
 
@@ -107,9 +107,12 @@ nightly-verdicts: $(VENV)/installed-dev
 nightly-e2e: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/e2e $(call ignoring,$(DISTURBED))
 
-# C++ with the default flags takes most of this file's time.
-nightly-precompiled-cpp: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k cpp-None
+# C++ with the default flags takes most of this file's time. A test's id ends with the number of its first source, and
+# about half of those numbers begin with 1.
+nightly-precompiled-cpp-1: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k cpp-None-2000-1
+nightly-precompiled-cpp-2: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k "cpp-None and not cpp-None-2000-1"
 nightly-precompiled-rest: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k "not cpp-None"
 

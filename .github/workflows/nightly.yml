@@ -19,7 +19,8 @@ jobs:
           - unit
           - verdicts
           - properties
-          - precompiled-cpp
+          - precompiled-cpp-1
+          - precompiled-cpp-2
           - precompiled-rest
           - contract
           - disturbed
