@@ -29,6 +29,7 @@ def _cases() -> Iterator[JudgingCase]:
 
 
 CASES = list(_cases())
+FOR_CLANG = [case for case in CASES if case.problem.language in (Language.C, Language.CPP) and not case.needs]
 
 
 @pytest.mark.parametrize("case", without_repetitions(CASES))
@@ -42,7 +43,7 @@ def test_verdict(case: JudgingCase, judges: Judges) -> None:
         assert (verdict.tests_passed, verdict.tests_total) == (int(verdict.passed), 1)
 
 
-@pytest.mark.parametrize("case", telling(c for c in CASES if c.problem.language in (Language.C, Language.CPP)))
+@pytest.mark.parametrize("case", telling(FOR_CLANG))
 @pytest.mark.repeats(2)
 def test_clang_agrees_with_gcc(case: JudgingCase, judges: Judges) -> None:
     assert case.judge(judges, "clang").outcome in case.outcomes

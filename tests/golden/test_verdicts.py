@@ -27,7 +27,8 @@ CASES = [
     if folder.is_dir()
     for path in sorted(folder.glob("*.toml"))
 ]
-C_FAMILY = [case for case in CASES if case.problem.language in (Language.C, Language.CPP)]
+# A version of gcc says nothing about clang or MinGW, so they judge only the cases that need none.
+C_FAMILY = [case for case in CASES if case.problem.language in (Language.C, Language.CPP) and not case.needs]
 RUST = [case for case in CASES if case.problem.language is Language.RUST]
 CRATES = Path("/usr/share/cargo/registry")
 NOT_FOR_WINDOWS = (

@@ -5,6 +5,7 @@ A case is a source file, the sample, with a TOML file that says what it has to g
 ==================  =================================================================================================
 ``outcome``         an `Outcome`, or a list of those that will do
 ``why``             what the case is about, where its name does not say it
+``needs``           the oldest tools that can judge it, as in ``g++ 15`` or ``node 22, tsc 5.2``; others skip it
 ``expected_output`` what the program has to print, ``expected_repeat`` times; with ``stdin``, if it reads anything,
                     ``stdin_repeat`` times
 ``cases``           several runs instead
@@ -50,6 +51,7 @@ from halo_forge.types import (
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.registry import TOOLCHAINS
 from halo_forge.verifiers.verdict import judge
+from support.machine import require_versions
 
 
 @dataclass(frozen=True)
@@ -64,9 +66,11 @@ class JudgingCase:
     detail: str
     no_detail: tuple[str, ...]
     passed: str | None
+    needs: str
 
     def judge(self, judges: Judges, verifier: str = "auto") -> Verdict:
-        """Judge it for real."""
+        """Judge it for real. Skips the test if a tool is too old for it."""
+        require_versions(self.needs)
         return judge(judges.verifier(self.problem.language, self.limits, verifier), self.problem, self.sample)
 
     def complaint(self, verdict: Verdict) -> str | None:
@@ -174,6 +178,7 @@ def _case(name: str, language: Language, text: str, fields: Mapping[str, Any]) -
         detail=fields.get("detail", ""),
         no_detail=tuple(fields.get("no_detail", ())),
         passed=fields.get("passed"),
+        needs=fields.get("needs", ""),
     )
 
 

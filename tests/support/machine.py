@@ -9,6 +9,8 @@ import ctypes
 import functools
 import os
 import platform
+import re
+import shutil
 import subprocess
 
 import pytest
@@ -16,6 +18,8 @@ import pytest
 from halo_forge.sandbox.base import Tier
 
 _LANDLOCK_CREATE_RULESET, _ASK_FOR_VERSION = 444, 1
+# gcc's --version starts with the name of its package, which may have a version of its own.
+_VERSION_ARGUMENT = {"go": "version", "gcc": "-dumpfullversion", "g++": "-dumpfullversion"}
 
 
 def require_sandbox(tier: Tier | None = None) -> None:
@@ -26,6 +30,32 @@ def require_sandbox(tier: Tier | None = None) -> None:
         pytest.skip("this machine has no Landlock, and this user is not root")
     if tier is None and not (_has_namespaces() or _can_confine()):
         pytest.skip("this machine has neither namespaces nor Landlock")
+
+
+def require_versions(needs: str) -> None:
+    """Skip the test if a tool is older than `needs` says, as in ``"node 22, tsc 5.2"``.
+
+    A tool is a command on PATH, except that ``python`` is the one that runs the tests.
+    """
+    for tool, least in (need.split() for need in needs.split(",") if need):
+        if tool != "python" and shutil.which(tool) is None:
+            pytest.skip(f"not installed: {tool}")
+        if version_of(tool) < _version_in(least):
+            pytest.skip(f"needs {tool} {least} or newer")
+
+
+@functools.cache
+def version_of(tool: str) -> tuple[int, ...]:
+    """The version of an installed tool."""
+    if tool == "python":
+        return _version_in(platform.python_version())
+    return _version_in(subprocess.check_output([tool, _VERSION_ARGUMENT.get(tool, "--version")], text=True))
+
+
+def _version_in(text: str) -> tuple[int, ...]:
+    found = re.search(r"\d+(?:\.\d+)*", text)
+    assert found is not None, f"no version in {text!r}"
+    return tuple(map(int, found[0].split(".")))
 
 
 @functools.cache
