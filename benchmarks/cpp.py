@@ -39,7 +39,7 @@ from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Execution, Language, Limits, Outcome, Problem, Sample, SampleForm
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.toolchain import Tool, version_of
+from halo_forge.verifiers.tools.installed import Tool, find_tool
 from halo_forge.verifiers.verdict import judge
 
 WORKERS, BROKEN_EVERY = 2, 5
@@ -245,7 +245,7 @@ def main() -> None:
                   f"{fresh.wall:.0f} s", file=sys.stderr)  # fmt: skip
         description = re.sub(r" at \S+(?=,)", "", inner.description)
     compiler = COMMANDS[language][0]
-    version = version_of(Tool(compiler, ""), Path(compiler))
+    version = find_tool(Tool(compiler)).version
     report(language, len(todo), rounds, meters, measured_on(load, version, description))
 
 

@@ -17,7 +17,8 @@ sys.modules["halo_forge.verifiers.languages.perl"] = sys.modules[__name__]
 
 from halo_forge.answers.lexer import LEXERS, Lexer  # noqa: E402
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames  # noqa: E402
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool  # noqa: E402
+from halo_forge.verifiers.toolchain import CompiledLanguage  # noqa: E402
+from halo_forge.verifiers.tools.installed import Tool  # noqa: E402
 from support.language_tasks import TASKS, Task  # noqa: E402
 
 LEXER = LEXERS[PERL] = Lexer(r"#[^\n]*", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")

@@ -1,4 +1,4 @@
-"""`halo_forge.Workspace`: a sandboxed directory in which users run shell commands, with ``python`` on its PATH."""
+"""`halo_forge.Workspace`: a sandboxed directory in which users run shell commands, with their tools on its PATH."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from halo_forge.errors import require_linux, reword_options_in_errors
 from halo_forge.sandbox import workspace
 from halo_forge.sandbox.workspace import File, arguments
 from halo_forge.sandbox.workspace.arguments import PathName, Paths
+from halo_forge.sandbox.workspace.shell import PROGRAMS
 
 
 class Workspace(workspace.Workspace):
@@ -34,15 +35,17 @@ class Workspace(workspace.Workspace):
         require_linux()
         from halo_forge.tasks.dependencies.python.environment import named_environment
         from halo_forge.verifiers.python.interpreter import find_interpreter, own_interpreter  # needs Linux
+        from halo_forge.verifiers.registry import shell_tools
 
         path = None if python is None else arguments.path_name("python", python)
         with reword_options_in_errors({"python": "python"}):
             interpreter = own_interpreter() if path is None else find_interpreter(named_environment(path))
         links = dict.fromkeys(("python", "python3"), interpreter.executable) if python is None else {}
+        tools = shell_tools(interpreter)
         super().__init__(
             files,
-            env={**interpreter.env, **arguments.variables(env)},
-            read_only=(*interpreter.read_only, *arguments.paths("read_only", read_only)),
+            env={**tools.env, "PATH": f"{PROGRAMS}:{tools.env['PATH']}", **arguments.variables(env)},
+            read_only=(*interpreter.read_only, *tools.read_only, *arguments.paths("read_only", read_only)),
             programs={**links, **arguments.programs(programs)},
             **options,
         )

@@ -9,7 +9,15 @@ from pathlib import Path
 
 from halo_forge.sandbox.base import WORKDIR, Command, Volume, account_files
 from halo_forge.sandbox.environment import MEBIBYTE, Descriptors
-from halo_forge.sandbox.visible import ETC, MERGED_DIRECTORIES, NAME_SERVICE, SYSTEM, hidden_below
+from halo_forge.sandbox.visible import (
+    ETC,
+    MERGED_DIRECTORIES,
+    NAME_SERVICE,
+    SYSTEM,
+    hidden_below,
+    hidden_in_system,
+    in_mount_order,
+)
 
 _DATABASE_SHM_MB = 64  # as in Docker
 _PAGE = 4096  # one page, for a tmpfs that only hides a directory or holds mount points
@@ -41,8 +49,7 @@ def mount_arguments(
         yield from _writable_tmpfs(WORKDIR, command.limits.tmp_mb * MEBIBYTE + files_bytes)
     else:
         yield from _volume_mounts(volume, command.read_only)
-    for directory in command.read_only:  # after the tmpfs, which would hide a toolchain below /tmp
-        yield from _read_only_mount(directory)
+    yield from _read_only_mounts(command.read_only)  # after the tmpfs, which would hide a toolchain below /tmp
     for hidden in command.hidden:
         yield from _hide(hidden) if hidden.is_dir() else ("--ro-bind", os.devnull, str(hidden))
     for name, content in command.files.items():
@@ -81,7 +88,6 @@ def _system_tree() -> tuple[str, ...]:
             arguments += ["--symlink", os.readlink(path), str(path)]
         elif path.is_dir():
             arguments += ["--ro-bind", str(path), str(path)]
-    arguments += _hide_below(SYSTEM)
     arguments += ["--perms", "0755", "--dir", "/etc"]
     for name in ETC:
         arguments += ["--ro-bind-try", f"/etc/{name}", f"/etc/{name}"]
@@ -89,18 +95,27 @@ def _system_tree() -> tuple[str, ...]:
 
 
 @functools.cache
-def _read_only_mount(directory: Path) -> tuple[str, ...]:
-    arguments = list(_parent_directories(directory))
-    if directory.is_symlink():
-        return (*arguments, "--symlink", os.readlink(directory), str(directory))
-    arguments += ["--ro-bind", str(directory), str(directory)]
-    return (*arguments, *_hide_below(directory))
+def _read_only_mounts(paths: tuple[Path, ...]) -> tuple[str, ...]:
+    """The mounts of these paths, and those that hide what programs must not see in them and in the system."""
+    hidden = list(hidden_in_system())
+    arguments = [argument for directory in hidden for argument in _empty(directory)]
+    for path in in_mount_order(paths):
+        arguments += _parent_directories(path)
+        if path.is_symlink():
+            arguments += ["--symlink", os.readlink(path), str(path)]
+            continue
+        arguments += ["--ro-bind", str(path), str(path)]
+        for directory in hidden_below(path):
+            arguments += _empty(directory)
+            hidden.append(directory)
 
-
-def _hide_below(visible: Path) -> Iterator[str]:
-    for path in hidden_below(visible):
-        yield from _hide(path)
+    # Last, because a tool may be mounted in a hidden directory, as a cmake from pip is.
+    return (*arguments, *(argument for directory in hidden for argument in ("--remount-ro", str(directory))))
 
 
 def _hide(directory: Path) -> list[str]:
-    return ["--size", str(_PAGE), "--perms", "0555", "--tmpfs", str(directory), "--remount-ro", str(directory)]
+    return [*_empty(directory), "--remount-ro", str(directory)]
+
+
+def _empty(directory: Path) -> list[str]:
+    return ["--size", str(_PAGE), "--perms", "0555", "--tmpfs", str(directory)]

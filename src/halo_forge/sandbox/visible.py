@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 from pathlib import Path
 
@@ -19,6 +20,7 @@ NAME_SERVICE = {
 _HIDDEN = (  # sources and installed packages, which may hold answers and would make verdicts depend on the machine
     "src",
     "local/src",
+    "python3*/site-packages",
     "lib/python3*/site-packages",
     "lib64/python3*/site-packages",
     "lib/python3*/dist-packages",
@@ -36,3 +38,29 @@ def hidden_below(visible: Path) -> list[Path]:
     real_paths = {Path(os.path.realpath(path)) for path in candidates}
     hidden = (path for path in real_paths if path.is_relative_to(visible) and path.is_dir())
     return sorted(path for path in hidden if not os.path.exists(path / _GO_MARKER))
+
+
+def is_in_system(path: Path) -> bool:
+    """Whether every program sees this real path or link."""
+    shown = (SYSTEM, *(Path("/", name) for name in MERGED_DIRECTORIES), *(Path("/etc", name) for name in ETC))
+    return any(map(path.is_relative_to, shown)) and not any(map(path.is_relative_to, hidden_in_system()))
+
+
+@functools.cache
+def hidden_in_system() -> tuple[Path, ...]:
+    return tuple(hidden_below(SYSTEM))
+
+
+@functools.cache
+def in_mount_order(paths: tuple[Path, ...]) -> tuple[Path, ...]:
+    """The paths with each directory before what it contains, and without those that such a directory shows anyway."""
+    mounts: list[Path] = []
+    is_shown: dict[Path, bool] = {}  # for the mounts, and for what is hidden in them
+    for path in sorted(dict.fromkeys(paths), key=lambda path: len(path.parts)):
+        nearest = next((place for place in (path, *path.parents) if place in is_shown), None)
+        if is_in_system(path) if nearest is None else is_shown[nearest]:
+            continue
+        mounts.append(path)
+        if not path.is_symlink():
+            is_shown |= {path: True} | dict.fromkeys(hidden_below(path), False)
+    return tuple(mounts)

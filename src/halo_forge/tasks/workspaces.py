@@ -12,16 +12,14 @@ from pathlib import Path
 from halo_forge._util.closing import on_failure
 from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
-from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import File, Workspace
-from halo_forge.sandbox.workspace.shell import PROGRAMS
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.types import Problem
 from halo_forge.types.project import Tree
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter
-from halo_forge.verifiers.registry import all_tools
+from halo_forge.verifiers.registry import shell_tools
 
 _DISK_MB = 4096
 _MIN_MEMORY_MB = 4096
@@ -43,31 +41,17 @@ class CommandEnvironment:
     read_only: tuple[Path, ...]
     env: Mapping[str, str]
     hidden: tuple[Path, ...] = ()
-    programs: Mapping[str, Path] = field(default_factory=dict)
     linking: str = ""
     secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
     servers: str = ""
 
 
-def tool_variables(python: Interpreter, dependencies: Sequence[Dependency]) -> dict[str, str]:
-    """The variables by which commands find all tools, this Python and these dependencies."""
-    # The system's directories come last, so that a command gets the compiler whose version the run records.
-    directories = sorted(all_tools().path.split(":"), key=PATH.split(":").__contains__)
-    if python.packages is not None:  # an environment, and not only an interpreter with the standard library
-        directories.insert(0, str(python.executable.parent))
-    tool_env = {"PATH": ":".join(directories), "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"}
-    return {**python.env, **tool_env, **store.environment(dependencies)}
-
-
-def with_tools(python: Interpreter, dependencies: Sequence[Dependency] = ()) -> CommandEnvironment:
-    """An environment with all tools, this Python and these dependencies."""
-    env = tool_variables(python, dependencies)
+def with_tools(python: Interpreter, dependencies: Sequence[Dependency] = (), commands: str = "") -> CommandEnvironment:
+    """An environment with the user's tools, the programs that `commands` name, this Python and these dependencies."""
+    tools = shell_tools(python, commands)
     # Mount each dependency separately, because their parent directory also holds other projects' setups.
-    read_only = (*python.read_only, *all_tools().directories, *(dependency.directory for dependency in dependencies))
-    if python.packages is not None:
-        return CommandEnvironment(read_only, env)
-    env["PATH"] = f"{PROGRAMS}:{env['PATH']}"  # without an environment, there may be no command called `python`
-    return CommandEnvironment(read_only, env, programs={"python": python.executable})
+    read_only = (*python.read_only, *tools.read_only, *(dependency.directory for dependency in dependencies))
+    return CommandEnvironment(read_only, {**tools.env, **store.environment(dependencies)})
 
 
 def open_tree(
@@ -81,7 +65,6 @@ def open_tree(
         secrets=environment.secrets,
         read_only=existing_paths(environment.read_only),
         hidden=environment.hidden,
-        programs=environment.programs,
         sandbox=context.sandbox,
         memory_mb=max(_MIN_MEMORY_MB, problem.limits.apply(context.limits).memory_mb),
         disk_mb=_DISK_MB,

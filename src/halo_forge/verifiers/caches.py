@@ -68,7 +68,7 @@ class HeaderCache:
         fill_in = partial(toolchain.argv, names=SourceNames(PREFIX_HEADER), limits=template.limits)
         expand, precompile = tuple(fill_in(headers.expand)), tuple(fill_in(headers.precompile))
         fast_args = tuple(fill_in(headers.fast_args)) if toolchain.has_warm_files else ()
-        compiler = os.stat(toolchain.tools[spec.compiler])
+        compiler = os.stat(toolchain.programs[spec.compiler])
         identity = (
             _FORMAT,
             sorted(toolchain.tools.items()),

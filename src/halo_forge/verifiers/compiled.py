@@ -55,6 +55,7 @@ from halo_forge.verifiers.headers import (
 from halo_forge.verifiers.health import ToolchainHealth
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.libraries import check_javatuples
+from halo_forge.verifiers.loading import require_loadable
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.shortcuts import repeated_errors
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
@@ -67,6 +68,7 @@ from halo_forge.verifiers.toolchain import (
     c_library,
 )
 from halo_forge.verifiers.toolchain_files import ToolchainFiles
+from halo_forge.verifiers.tools.launchers import Launchers
 
 FRAMEWORKS = {
     Language.CPP: cpp.FRAMEWORKS,
@@ -136,7 +138,7 @@ class CompiledVerifier:
                 self._shortcuts.setdefault(language, spec.shortcut(self.context))
             self._require_working(spec)
             self_test = partial(self._verify, *self_test_of(spec))
-            self._health[language] = ToolchainHealth(spec.compiler, toolchain.tools.values(), self_test)
+            self._health[language] = ToolchainHealth(spec.compiler, toolchain.programs.values(), self_test)
 
             cache = HeaderCache.of(toolchain, self._compile_command(toolchain, spec.names_for(""), {}), self.context)
             if cache is not None:
@@ -273,7 +275,9 @@ class CompiledVerifier:
             return builder.build(Outcome.ACCEPTED, compiled=True, detail="compiled; such programs can't be run here")
         if is_interactive:
             command = run_command(toolchain, program.names, files, "", limits)
-            return judge_interactive(self.context, problem, command, builder)
+            verdict = judge_interactive(self.context, problem, command, builder)
+            require_loadable(self.context, command, verdict.detail)
+            return verdict
         return run_cases(problem, limits, runs, builder, checker_of(self.context, problem))
 
     def _verify_with_tests(self, problem: Problem, sample: Sample, code: str) -> Verdict:
@@ -394,7 +398,11 @@ class CompiledVerifier:
         names, files, warned = program.names, _source_files(program), False
 
         def run(stdin: str) -> Execution:
-            return self.context.run(run_command(toolchain, names, files, stdin, limits))
+            command = run_command(toolchain, names, files, stdin, limits)
+            execution = self.context.run(command)
+            if execution.exit_code != 0:
+                require_loadable(self.context, command, execution.stderr.decode(errors="replace"))
+            return execution
 
         early_runs = []
         # Flags go only to the syntax check, so with flags it is never skipped.
@@ -409,8 +417,9 @@ class CompiledVerifier:
         self, toolchain: Toolchain, names: SourceNames, files: dict[str, bytes]
     ) -> tuple[dict[str, bytes], bool]:
         """The files needed to run the program, and whether the compiler warned. Raises `CompileError` on failure."""
+        needed: tuple[Launchers | ToolchainFiles, ...] = (*toolchain.launchers, *toolchain.cached)
         for _ in range(_MAX_ATTEMPTS):
-            editions = {cached: cached.restore() for cached in toolchain.cached}
+            editions = {cached: cached.restore() for cached in needed}
             try:
                 return self._compile(toolchain, names, files)
             except (CompileError, JudgeError):

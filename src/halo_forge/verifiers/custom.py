@@ -10,7 +10,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.errors import JudgeError
@@ -18,6 +17,8 @@ from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
 from halo_forge.types import Execution, JSONObject, Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure
+from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.tools.shell import ShellTools
 
 NAME = "custom"
 _WRAPPER_SCRIPT = 'HALO_FORGE_RESULT="/proc/self/fd/$1" exec /bin/sh -c "$2"'
@@ -31,7 +32,7 @@ class CustomVerifier:
     """Judges problems that have their own test command, in any language."""
 
     context: JudgeContext
-    tools: Callable[[], tuple[tuple[Path, ...], str]]  # returns the directories and the PATH of the installed tools
+    tools: Callable[[Interpreter, str], ShellTools]  # returns the tools for a command
     name = NAME
     languages = frozenset(Language)
 
@@ -96,14 +97,14 @@ class CustomVerifier:
             "problem.json": json.dumps(description),
         }
         python = self.context.interpreter
-        tool_directories, search_path = self.tools()
+        tools = self.tools(python, "" if self.context.serves_clients else problem.custom.command)
         return Command(
             argv=("/bin/sh", "-c", _WRAPPER_SCRIPT, NAME, RESULT_FD, problem.custom.command),
             limits=limits,
             files={name: text.encode("utf-8", "replace") for name, text in files.items()},
             wants_result=True,
-            read_only=tuple(dict.fromkeys([*python.read_only, *tool_directories])),
-            env={"PATH": search_path, "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"},
+            read_only=(*python.read_only, *tools.read_only),
+            env=tools.env,
         )
 
 

@@ -1,4 +1,4 @@
-"""Describes how a language is judged, and finds its compilers and interpreters.
+"""Describes how a language is judged, and builds the commands of its compilers and interpreters.
 
 The modules in `halo_forge.verifiers.languages` define each language as a `CompiledLanguage`. `Toolchain` adds the paths
 of the installed tools, and the host directories that they need in the sandbox.
@@ -8,46 +8,25 @@ from __future__ import annotations
 
 import os
 import platform
-import shutil
-import subprocess
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
-from halo_forge._util.image_parts import parts_with
 from halo_forge.answers.lexer import Lexer
-from halo_forge.errors import ToolchainError
-from halo_forge.host import container_host
+from halo_forge.errors import JudgeError, ToolchainError, convert_errors
 from halo_forge.sandbox.base import Command, ResourceLimits
-from halo_forge.sandbox.environment import PATH
 from halo_forge.types import Execution, Language, Problem
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.headers import Headers
 from halo_forge.verifiers.joining import JoinedTests, SourceNames
-from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE, install_prefix
 from halo_forge.verifiers.toolchain_files import ToolchainFiles
+from halo_forge.verifiers.tools.installed import Tool, find_command, find_tool
+from halo_forge.verifiers.tools.launchers import Launchers
 
 NO_DIRECTORY = Path("/nowhere")  # a placeholder for cached files that are not available
 _MIN_HEAP_MB = 16
-
-
-@dataclass(frozen=True, slots=True)
-class Tool:
-    """A program that has to be installed.
-
-    Attributes:
-        name: its command on PATH.
-        install: the command that installs it.
-        version: arguments that make it print its version.
-        locate: returns the real program for the path found on PATH; needed for launchers that start a different one.
-    """
-
-    name: str
-    install: str
-    version: tuple[str, ...] = ("--version",)
-    locate: Callable[[Path], Path] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +80,8 @@ class CompiledLanguage:
         keeps_first_errors: whether a failed second try shows the errors of the first, because it is stricter.
         ignores_default_warnings: whether only the user's flags set `Verdict.warned`, which lowers a partial reward.
         libraries: the flags for the linker, which ignores a library that precedes the source.
-        compile_directories, run_directories: the host's directories that the flags name.
+        compile_directories: the host's directories that the flags name.
+        run_directories: the host's directories with the libraries that programs load.
         has_shadow_memory: see `ResourceLimits`.
         compile_env, run_env: environment variables, with the same placeholders as commands.
         warm: how to build files that speed up every compile.
@@ -158,13 +138,21 @@ class CompiledLanguage:
         """The `preferred` toolchain if this machine has its compiler, or else this one."""
         if self.preferred is not None:
             with suppress(ToolchainError):
-                find_tool(self.preferred.tools[0])
+                find_command(self.preferred.tools[0])
                 return self.preferred
         return self
 
     def configured(self, flags: tuple[str, ...]) -> CompiledLanguage:
         """The toolchain with these compiler flags."""
         return replace(self, flags=flags) if self.with_flags is None else self.with_flags(self, flags)
+
+    def with_libraries_in(self, directories: Iterable[Path]) -> CompiledLanguage:
+        """The toolchain whose programs also load libraries from these directories, after those that it has."""
+        all_directories = tuple(dict.fromkeys((*self.run_directories, *directories)))
+        if not all_directories:
+            return self
+        run_env = {**self.run_env, "LD_LIBRARY_PATH": literal(":".join(map(str, all_directories)))}
+        return replace(self, run_directories=all_directories, run_env=run_env)
 
     def names_for(self, source: str) -> SourceNames:
         return SourceNames(self.names) if isinstance(self.names, str) else self.names(source)
@@ -175,25 +163,49 @@ class Toolchain:
     """A language and the paths and versions of its installed tools.
 
     Attributes:
-        read_only: the host's directories that the tools need.
+        tools: the path that starts each tool in the sandbox.
+        programs: the files that do the tools' work, which may be behind those paths.
+        read_only: the host's paths that the tools need.
+        launchers: the scripts of the tools that need further arguments or variables.
         warm: the directory of files that were built in advance, see `CompiledLanguage.warm`.
         cached: the cache's directories that the compiler needs: the one with `warm`, then those of a test framework.
     """
 
     spec: CompiledLanguage
     tools: Mapping[str, Path]
+    programs: Mapping[str, Path]
     versions: Mapping[str, str]
     read_only: tuple[Path, ...]
+    launchers: tuple[Launchers, ...] = ()
     warm: Path = NO_DIRECTORY
     cached: tuple[ToolchainFiles, ...] = ()
 
     @classmethod
     def find(cls, spec: CompiledLanguage) -> Toolchain:
         """Find the tools of a language."""
-        tools = {tool.name: find_tool(tool) for tool in spec.tools}
-        versions = {tool.name: version_of(tool, tools[tool.name]) for tool in spec.tools}
-        directories = (*_directories(spec, tools.values()), *spec.compile_directories)
-        return cls(spec, tools, versions, tuple(dict.fromkeys(directories)))
+        installed = {tool.name: find_tool(tool) for tool in spec.tools}
+        programs = {name: found.program for name, found in installed.items()}
+        with convert_errors(JudgeError, to=ToolchainError):
+            launchers = {
+                name: Launchers({name: found.launcher})
+                for name, found in installed.items()
+                if found.launcher != found.program
+            }
+
+        read_only = (
+            *(path for found in installed.values() for path in found.read_only),
+            *(own.directory for own in launchers.values()),
+            *configuration_directories(spec),
+            *spec.compile_directories,
+        )
+        return cls(
+            spec.with_libraries_in(path for found in installed.values() for path in found.runtime),
+            tools=programs | {name: own.directory / name for name, own in launchers.items()},
+            programs=programs,
+            versions={name: found.version for name, found in installed.items()},
+            read_only=tuple(dict.fromkeys(read_only)),
+            launchers=tuple(launchers.values()),
+        )
 
     @property
     def has_warm_files(self) -> bool:
@@ -224,6 +236,8 @@ class Toolchain:
         self, template: Iterable[str], env: Mapping[str, str], names: SourceNames, limits: ResourceLimits
     ) -> Command:
         """A command that sees the tools' directories, with the placeholders in `template` and `env` replaced."""
+        for launchers in self.launchers:
+            launchers.restore()
         variables = {name: self._format(value, names, limits) for name, value in env.items()}
         return Command(tuple(self.argv(template, names, limits)), limits, read_only=self.read_only, env=variables)
 
@@ -242,55 +256,9 @@ def literal(text: str) -> str:
     return text.replace("{", "{{").replace("}", "}}")
 
 
-class InstalledTools(NamedTuple):
-    """The host's directories and the value of ``PATH`` that a command needs to use some tools."""
-
-    directories: tuple[Path, ...]
-    path: str
-
-
-def installed_tools(specs: Iterable[CompiledLanguage]) -> InstalledTools:
-    """The tools of these languages, without those that are missing or can't be visible in the sandbox."""
-    read_only: list[Path] = []
-    path = PATH.split(":")
-    for spec in specs:
-        for tool in dict.fromkeys((*spec.installed().tools, *spec.tools)):
-            with suppress(ToolchainError, OSError, subprocess.SubprocessError):
-                found = find_tool(tool)
-                read_only += _directories(spec, [found])
-                path.append(str(found.parent))
-    return InstalledTools(tuple(dict.fromkeys(read_only)), ":".join(dict.fromkeys(path)))
-
-
-def _directories(spec: CompiledLanguage, tools: Iterable[Path]) -> Iterator[Path]:
-    for path in tools:
-        yield from install_prefix(path)
-    for pattern in spec.read_only:
-        yield from sorted(path for path in Path("/etc").glob(pattern) if path.is_dir())
-
-
-def find_tool(tool: Tool) -> Path:
-    """The path of a tool, which is also valid in the sandbox."""
-    found = shutil.which(tool.name)
-    if found is None and container_host() is not None and parts_with([tool.name]):
-        raise ToolchainError("a language is added to the image by the first command that needs it")
-    if found is None:
-        raise ToolchainError(f"{tool.name} is not installed; install it ({tool.install})", suggests_verifier=True)
-    link = Path(os.path.abspath(found))
-    if tool.locate is not None:
-        return tool.locate(link)
-    real = Path(os.path.realpath(link))
-    # Keep the link's own path if the sandbox shows it: ccache is a link with the name of the compiler that it runs.
-    return link if link.is_relative_to(VISIBLE_INSIDE) and real.is_relative_to(VISIBLE_INSIDE) else real
-
-
-def version_of(tool: Tool, path: Path) -> str:
-    """The first line of the tool's version output, with its name in front if it is missing."""
-    env = {**os.environ, "GO_TELEMETRY_CHILD": "2"}  # otherwise go starts a background telemetry process once a day
-    command = [str(path), *tool.version]
-    output = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60, check=False).stdout
-    line = output.splitlines()[0] if output else "of unknown version"
-    return line if tool.name in line.lower() else f"{tool.name} {line}"
+def configuration_directories(spec: CompiledLanguage) -> list[Path]:
+    """The directories in /etc that the tools of a language need."""
+    return sorted(path for pattern in spec.read_only for path in Path("/etc").glob(pattern) if path.is_dir())
 
 
 def c_library() -> str:

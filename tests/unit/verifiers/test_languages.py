@@ -22,10 +22,10 @@ from halo_forge.types.languages import NAMES
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.joining import SourceNames
 from halo_forge.verifiers.languages import java, javascript
-from halo_forge.verifiers.python.shipped import install_prefix
 from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS, compiles_only
-from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Tool, c_library, find_tool
+from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, c_library
 from halo_forge.verifiers.toolchain_files import BuiltFile, ToolchainFiles
+from halo_forge.verifiers.tools.installed import Tool, find_tool
 from support.judging import missing_tools
 
 SPECS = [
@@ -145,14 +145,6 @@ def test_modules_in_javascript(source: str, name: str) -> None:
 def test_a_missing_tool_says_what_to_install() -> None:
     with pytest.raises(ToolchainError, match=r"nosuchtool is not installed; install it \(apt install nosuch\)"):
         find_tool(Tool("nosuchtool", "apt install nosuch"))
-
-
-def test_what_is_shown_of_a_toolchain_outside_usr() -> None:
-    assert install_prefix(Path("/opt/go/bin/go")) == (Path("/opt/go"),)
-    assert install_prefix(Path("/opt/node/lib/node_modules/typescript/bin/tsc")) == (Path("/opt/node/lib"),)
-    assert install_prefix(Path("/usr/lib/node_modules/typescript/bin/tsc")) == ()
-    with pytest.raises(ToolchainError, match="would see all of"):
-        install_prefix(Path.home() / "bin" / "go")
 
 
 @pytest.mark.parametrize(

@@ -34,7 +34,7 @@ def shared_entries(directory: ZygoteDirectory, read_only: Iterable[Path], hidden
         entries[path] = entries[real] = real, access  # the kernel names open files by their real paths
 
     merged = (Path("/", name) for name in visible.MERGED_DIRECTORIES)
-    for path in (visible.SYSTEM, *filter(os.path.exists, merged), *read_only):
+    for path in (visible.SYSTEM, *filter(os.path.exists, merged), *visible.in_mount_order(tuple(read_only))):
         expose(path)
         real = entries[path][0]
         if not real.is_symlink():

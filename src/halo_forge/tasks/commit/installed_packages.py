@@ -25,12 +25,12 @@ from halo_forge.tasks.dependencies.installed.releases import without_older_relea
 from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.function.origins import CommitOrigin, commit_origin, commit_variables
+from halo_forge.tasks.project.command import commands_of
 from halo_forge.tasks.workspaces import CommandEnvironment, with_tools
 from halo_forge.types import Execution
 from halo_forge.types.project import Commit, Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter, find_interpreter
-from halo_forge.verifiers.registry import all_tools
 
 _MAY_BE_COMPILED = re.compile(r"\.(?:[ch](?:c|h|pp|xx)?|pyx|px[di]|rs|f|f90|cu)$")  # C, Cython, Rust, Fortran, CUDA
 
@@ -49,7 +49,7 @@ class CommitEnvironments:
         """The mounts and variables for the commands of a project. `dependencies` are its prebuilt libraries."""
         commit = commit_of(project)
         installation = (commit.origin, commit.ecosystems, commit.variables, commit.packages, commit.databases)
-        key = (project.tree.digest, tuple(project.reference), project.build, installation, tuple(dependencies))
+        key = (project.tree.digest, tuple(project.reference), commands_of(project), installation, tuple(dependencies))
         with self._lock:
             if key not in self._cache:
                 self._cache[key] = self._build(project, dependencies)
@@ -92,7 +92,8 @@ class CommitEnvironments:
         with convert_errors(UserError, to=JudgeError):
             servers = find_servers(commit.databases, self._context.sandbox.tier)
 
-        mounted_directories = [*all_tools().directories, *(dependency.directory for dependency in dependencies)]
+        environment = with_tools(python, dependencies, commands_of(project))
+        mounted_directories = list(environment.read_only[len(python.read_only) :])  # Python's mounts are first
         mounted_directories += [directory for ecosystem in packages for directory in ecosystem.read_only]
         mounted_directories += servers.read_only
         to_hide = without_older_releases((path for ecosystem in packages for path in ecosystem.secret), project)
@@ -105,7 +106,6 @@ class CommitEnvironments:
         changed_modules = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
         visible, hidden = project_copies.mounts(changed_modules, shown=mounted_directories, secret=to_hide)
 
-        environment = with_tools(python, dependencies)
         env = {**environment.env, **servers.env, "CI": "true"}  # otherwise a runner writes missing snapshots and passes
         first_in_path = [directory for ecosystem in packages for directory in ecosystem.path]
         env["PATH"] = ":".join([*first_in_path, *servers.path, env["PATH"]])
@@ -113,7 +113,7 @@ class CommitEnvironments:
         variables = _variable_values(commit)
         secrets = find_secrets(variables, project.tree.files.values())
         env |= {name: value for name, value in variables.items() if name not in secrets}
-        return CommandEnvironment(visible, env, hidden, environment.programs, linking, secrets, servers.script)
+        return CommandEnvironment(visible, env, hidden, linking, secrets, servers.script)
 
     def _packages(self, ecosystem: str, origin: CommitOrigin, tree: Tree, own_directory: Path | None) -> Packages:
         # The project may have had another name at this commit.

@@ -9,7 +9,6 @@ from pathlib import Path, PurePosixPath
 
 from halo_forge.answers.extract import Refusal
 from halo_forge.errors import JudgeError, NeedsOneProcess, ToolchainError, convert_errors
-from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, Normalise, TaskContext
 from halo_forge.tasks.function.jobs import Checkout, with_visible_files
@@ -25,6 +24,7 @@ from halo_forge.types.project import PLACEHOLDER
 from halo_forge.verifiers.base import VerdictBuilder, shorten
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
+from halo_forge.verifiers.registry import shell_tools
 
 _MAY_NEED_ONE_PROCESS = frozenset({Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT})
 
@@ -60,13 +60,9 @@ class FunctionTask:
     def open(self, problem: Problem, path: str) -> Workspace:
         project, _ = project_and_function(problem)
         checkout = self._checkout(problem)
-        mounts = checkout.originals.mounts(project.editable)
-        env = {
-            **checkout.python.env,
-            "PATH": f"{checkout.python.executable.parent}:{PATH}",
-            "PYTHONPATH": ":".join(str(PurePosixPath(path, root)) for root in checkout.roots),
-            "PYTHONDONTWRITEBYTECODE": "1",
-        }
+        tools = shell_tools(checkout.python)
+        mounts = checkout.originals.mounts(project.editable, shown=tools.read_only)
+        env = {**tools.env, "PYTHONPATH": ":".join(str(PurePosixPath(path, root)) for root in checkout.roots)}
         tree = visible_files(with_visible_files(project))
         return open_tree(self._context, problem, tree, path, CommandEnvironment(mounts.read_only, env, mounts.hidden))
 

@@ -7,6 +7,7 @@ anywhere in it, and the earlier text of a replaced file never enters the sandbox
 from __future__ import annotations
 
 import functools
+import posixpath
 import re
 import tarfile
 from collections.abc import Mapping
@@ -32,6 +33,7 @@ _HELPERS = "reporting"  # the directory for `_HELPER_FILES` in the sandbox
 _HELPER_FILES = {"run": "with_report.sh", "sitecustomize.py": "unittest_hook.py"}
 _DIRECTORY = "project"
 _MTIME = 1_600_000_000  # for unchanged files; changed files are newer, so that make rebuilds what depends on them
+_SHELL_SCRIPT = re.compile(r"#!.*sh\b")
 _COLOURS = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 
 
@@ -90,6 +92,13 @@ def project_command(project: Project, changed: Mapping[str, str], limits: Resour
         stdin=archive(project, changed),
         wants_result=True,
     )
+
+
+def commands_of(project: Project) -> str:
+    """The project's commands, and the text of the shell scripts that they name."""
+    commands = "\n".join(filter(None, (project.dependencies.setup, project.build, project.test)))
+    scripts = (project.text(posixpath.normpath(word)) or "" for word in re.findall(r"[\w./-]+", commands))
+    return "\n".join([commands, *filter(_SHELL_SCRIPT.match, scripts)])
 
 
 def archive(project: Project, changed: Mapping[str, str]) -> bytes:

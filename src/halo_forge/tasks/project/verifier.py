@@ -29,16 +29,15 @@ from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError
 from halo_forge.tasks.project import forgery, inline_tests, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch, files_of
-from halo_forge.tasks.project.command import TestRun, project_command
+from halo_forge.tasks.project.command import TestRun, commands_of, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
 from halo_forge.tasks.project.setup import setup_of
-from halo_forge.tasks.workspaces import tool_variables
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import MAX_DETAIL_CHARS, JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.frameworks import messages
 from halo_forge.verifiers.frameworks.reports import Status, TestResult, lacks_test_names
-from halo_forge.verifiers.registry import all_tools
+from halo_forge.verifiers.registry import shell_tools
 from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.version import JUDGE_REVISION, __version__
 
@@ -181,7 +180,7 @@ class ProjectVerifier:
         if project.dependencies.setup is None:
             return packages
         versions = self._versions.get(problem.language, {})
-        run = partial(self._run_with_tools, dependencies=packages)
+        run = partial(self._run_with_tools, project, dependencies=packages)
         tree = files_of(project, project.dependencies.setup_files)
         return [*packages, setup_of(project.dependencies.setup, tree, problem.language, packages, versions, run)]
 
@@ -271,16 +270,18 @@ class ProjectVerifier:
             project, changed = patched.apply_to(project, changed)
         changed = inline_tests.with_given_tests(project_of(problem), changed)
         command = project_command(_with_corrected_runner(_with_node_modules(project)), changed, self._limits(problem))
-        return TestRun.of(self._run_with_tools(command, dependencies))
+        return TestRun.of(self._run_with_tools(project_of(problem), command, dependencies))
 
-    def _run_with_tools(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
-        directories = [*self._python.read_only, *all_tools().directories]
-        if dependencies:
-            directories.append(store.root())
-        read_only = tuple(dict.fromkeys(directories))
-        env = tool_variables(self._python, dependencies)
+    def naming_commands(self, project: Project) -> str:
+        """The commands whose programs the sandbox shows. A server's clients must not choose what it shows."""
+        return "" if self._context.serves_clients else commands_of(project)
 
-        installed = WatchedPaths(dependency.directory for dependency in dependencies)
+    def _run_with_tools(self, project: Project, command: Command, dependencies: Sequence[Dependency]) -> Execution:
+        tools = shell_tools(self._python, self.naming_commands(project))
+        read_only = (*self._python.read_only, *tools.read_only, *([store.root()] if dependencies else []))
+        env = {**tools.env, **store.environment(dependencies)}
+
+        installed = WatchedPaths([tools.launchers.directory, *(dependency.directory for dependency in dependencies)])
         execution = self._context.run(replace(command, read_only=read_only, env=env))
         if installed.have_changed or any(dependency.state() is None for dependency in dependencies):
             raise JudgeError("the project's packages were deleted from the cache while its tests ran")

@@ -19,7 +19,6 @@ from halo_forge._util.scripts import shell_script
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError, convert_errors, last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
-from halo_forge.sandbox.environment import PATH
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.swe_bench import script
@@ -31,7 +30,7 @@ from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution
 from halo_forge.types.project import Tree
 from halo_forge.verifiers.base import JudgeContext, failure
-from halo_forge.verifiers.registry import all_tools
+from halo_forge.verifiers.registry import shell_tools
 
 # The shell scripts of this package hard-code the first three file names.
 GIT = "git.tar"
@@ -90,14 +89,19 @@ class InstanceTools:
         cls, context: JudgeContext, environment: InstanceEnvironment, system: SystemPackages | None
     ) -> InstanceTools:
         """The tools of an environment that halo-forge has built."""
-        env = {"PATH": f"{environment.python.parent}:{PATH}", "PIP_FIND_LINKS": environment.wheels.as_uri()}
-        read_only = [environment.directory, environment.site_packages]
+        tools = shell_tools(None)
+        path = tools.env["PATH"]
+        env = {
+            "PATH": f"{environment.python.parent}:{path}",
+            "PIP_FIND_LINKS": environment.wheels.as_uri(),
+        }
+        read_only = [environment.directory, environment.site_packages, *tools.read_only]
         if system is not None:
             read_only.append(system.directory)
-            env["PATH"] = f"{environment.python.parent}:{system.directory}/bin:{PATH}"
+            env["PATH"] = f"{environment.python.parent}:{system.directory}/bin:{path}"
             env["PKG_CONFIG_PATH"] = f"{system.directory}/lib/pkgconfig"
             env["LDFLAGS"] = f"-Wl,-rpath,{system.directory}/lib"
-        return cls(context, tuple(read_only), _ENV | env, environment, system=system)
+        return cls(context, tuple(read_only), {**tools.env, **_ENV, **env}, environment, system=system)
 
     @classmethod
     def from_user_python(cls, context: JudgeContext, clone: Clone, commit: str) -> InstanceTools:
@@ -111,10 +115,10 @@ class InstanceTools:
         with suppress(DependencyError):  # git fails if the commit has no Python file
             members = read_archive(clone.git("archive", "--format=tar", commit, "*.py"))
             sources = {name: content for name, (_, content) in members.items()}
-        mounts = ProjectCopies(python, Tree(sources), (".", "src"), [clone.git_directory]).mounts()
-        read_only = tuple(dict.fromkeys([*mounts.read_only, *all_tools().directories]))
-        env = {"PATH": f"{python.executable.parent}:{all_tools().path}", "IMPORT_FROM_TREE": "1"}
-        return cls(context, read_only, _ENV | env, hidden=mounts.hidden)
+        tools = shell_tools(None)
+        mounts = ProjectCopies(python, Tree(sources), (".", "src"), [clone.git_directory]).mounts(shown=tools.read_only)
+        env = {**tools.env, "PATH": f"{python.executable.parent}:{tools.env['PATH']}", "IMPORT_FROM_TREE": "1"}
+        return cls(context, mounts.read_only, _ENV | env, hidden=mounts.hidden)
 
     def left_out(self) -> list[str]:
         """The packages that could not be installed."""

@@ -35,10 +35,23 @@ if [ -n "$python" ]; then
     cp ../stored_downloads.py "$site" && echo 'import stored_downloads' >"$site/stored_downloads.pth" || exit
 fi
 
-# A build's own flags come after CFLAGS, so only a wrapper can override them.
-for name in ${flags:+cc c++ gcc g++}; do
-    compiler=$(command -v $name) || continue
-    printf '#!/bin/sh\nexec "%s" "$@" %s\n' "$compiler" "$flags" >../env/bin/$name && chmod +x ../env/bin/$name || exit
+# The official images have GCC 11. Since GCC 14, old C needs these flags, and the default standards are newer.
+as_in_gcc_11() {
+    [ "$("$1" -dM -E - </dev/null | sed -n 's/^#define __GNUC__ //p')" -ge 14 ] || return 0
+    case $1 in
+        *++) echo -std=gnu++17 ;;
+        *) echo -std=gnu17 -Wno-error={implicit-int,implicit-function-declaration,int-conversion} \
+            -Wno-error={incompatible-pointer-types,return-mismatch,declaration-missing-parameter-type} ;;
+    esac
+}
+
+# A build's own flags come after CFLAGS, so only a wrapper can override them. It is cached with the layer, and so looks
+# for the compiler on the rest of the PATH each time.
+for name in cc c++ gcc g++; do
+    command -v $name >/dev/null || continue
+    defaults=$(as_in_gcc_11 $name)
+    printf '#!/bin/sh\nPATH=${PATH#*"${0%%/*}":}\nexec %s %s "$@" %s\n' $name "$defaults" "$flags" >../env/bin/$name &&
+        chmod +x ../env/bin/$name || exit
 done
 
 # Install. Changes to tracked files are committed, so that they are no part of an answer's patch.

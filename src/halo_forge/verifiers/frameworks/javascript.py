@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
 from halo_forge._util.lru import LruCache
 from halo_forge._util.scripts import source_file
@@ -14,7 +13,8 @@ from halo_forge.types import Language
 from halo_forge.verifiers.frameworks.base import Prebuild, TestFramework
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.languages.javascript import NODE_RUN, answer_and_tests, run_tests, use_require
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, literal
+from halo_forge.verifiers.toolchain import CompiledLanguage, literal
+from halo_forge.verifiers.tools.installed import Tool
 
 _GLOBALS = "describe xdescribe context it xit test xtest expect before after beforeAll afterAll beforeEach afterEach"
 _IMPORTS = re.compile(r"""(?:from|require\()\s*['"](node:test|mocha|@jest/globals)['"]""")
@@ -92,7 +92,7 @@ def _adapt(name: str, spec: CompiledLanguage, _: Prebuild) -> CompiledLanguage:
     join = partial(_join, f"main.{spec.language.info.extension}")
     return replace(
         spec,
-        tools=(*spec.tools, Tool(name, _INSTALL[name], locate=Path.resolve)),
+        tools=(*spec.tools, Tool(name, _INSTALL[name], is_script=True)),
         run_env={**spec.run_env, "NODE_PATH": f"{{{name}}}/../../.."},  # from node_modules/jest/bin/jest.js
         tests=replace(spec.tests, join=join, run=run, writes_report=True),
     )

@@ -26,6 +26,7 @@ _MISSING = re.compile(  # a module, header, library or program was not found; on
     r"|no matching package named `([\w-]+)|no required module provides package ([\w./-]+)"
     r"|(?:sh: (?:line )?\d+|env): \W?([\w./+-]+)\W?: (?:(?:command )?not found|No such file)"
     r"|Could not find or load main class ([\w.]+)|Missing optional dependency '([\w.]+)"
+    r"|error while loading shared libraries: ([\w./+-]+): cannot open|version `([\w.]+)' not found \(required by"
 )
 _UNDEFINED = re.compile(  # errors that an answer could fix by defining something, or by changing a signature
     r"(?i)undefined|undeclared|not (?:been )?(?:declared|defined|implemented|a function)|NotImplemented|unresolved"

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, split_tests
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage
+from halo_forge.verifiers.tools.installed import Tool
 
 _ANSWER, _TESTS = "answer.sh", "tests.sh"
 # In tests, a bare comparison such as `[ "$a" = 1 ]` is meant as an assertion, so this trap exits if one fails.

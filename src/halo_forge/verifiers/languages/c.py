@@ -26,7 +26,9 @@ from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, Sou
 from halo_forge.verifiers.joining.includes import C_HEADERS, missing_headers
 from halo_forge.verifiers.joining.shared_types import shared_types, without_shared_types
 from halo_forge.verifiers.languages.c_flags import with_flags
-from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec
+from halo_forge.verifiers.tools.compilers import c_compiler
+from halo_forge.verifiers.tools.installed import Tool
 
 FAILED_ASSERTION = re.compile(rb"Assertion [`'].* failed")
 NO_TESTS = "int main(void) {}"
@@ -228,7 +230,7 @@ GCC = CompiledLanguage(
     language=Language.C,
     lexer=C_FAMILY,
     names="main.c",
-    tools=(Tool("gcc", "apt install gcc libc6-dev"),),
+    tools=(c_compiler("gcc", "apt install gcc libc6-dev"),),
     compile=("{gcc}", ONLINE_JUDGE, SIGNED_CHAR, "{flags}", "-o", "program", "{source}", "{libraries}", "-lm"),
     flags=("-w", "-O2"),
     with_flags=with_flags,
@@ -246,8 +248,8 @@ GCC = CompiledLanguage(
     self_test=_SELF_TEST,
     tests=JoinedTests(partial(join, headers=C_HEADERS, source_name="main.c"), FAILED_ASSERTION, empty=NO_TESTS),
 )
-CLANG = with_compiler(GCC, Tool("clang", "apt install clang"), "-o", "program", "{source}", "{libraries}", "-lm")
-_MINGW_GCC = Tool("x86_64-w64-mingw32-gcc", "apt install gcc-mingw-w64-x86-64")
+CLANG = with_compiler(GCC, c_compiler("clang", "apt install clang"), "-o", "program", "{source}", "{libraries}", "-lm")
+_MINGW_GCC = c_compiler("x86_64-w64-mingw32-gcc", "apt install gcc-mingw-w64-x86-64")
 _MINGW_ARGUMENTS = ("-o", "program.exe", "{source}", "{libraries}", "-lm")
 MINGW = replace(with_compiler(GCC, _MINGW_GCC, *_MINGW_ARGUMENTS), product="", run=())  # it only compiles
 

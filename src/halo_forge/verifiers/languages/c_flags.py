@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE, refuse_home
-from halo_forge.verifiers.toolchain import CompiledLanguage, literal
+from halo_forge.verifiers.toolchain import CompiledLanguage
+from halo_forge.verifiers.tools.parts import refuse_home
 
 _HEADER_OPTIONS = ("-I", "-isystem", "-iquote", "-idirafter", "-include")
 _LINKER_OPTIONS = ("-L", "-l", "-Xlinker", "-Wl,")
@@ -46,18 +46,15 @@ def with_flags(spec: CompiledLanguage, user_flags: tuple[str, ...]) -> CompiledL
         (libraries if is_for_linker else flags).extend(arguments)
 
     sanitizers = {name for flag in flags if flag.startswith("-fsanitize=") for name in flag.split("=")[1].split(",")}
-    run_env = dict(spec.run_env) | (_SANITIZER_ENV if sanitizers else {})
-    if library_paths:
-        run_env["LD_LIBRARY_PATH"] = literal(":".join(map(str, library_paths)))
-    return replace(
+    configured = replace(
         spec,
         flags=tuple(flags),
         libraries=tuple(libraries),
-        compile_directories=_outside_system((*header_paths, *library_paths)),
-        run_directories=_outside_system(library_paths),
-        run_env=run_env,
+        compile_directories=(*header_paths, *library_paths),
+        run_env=dict(spec.run_env) | (_SANITIZER_ENV if sanitizers else {}),
         has_shadow_memory=not sanitizers.isdisjoint(_SHADOW_MEMORY_SANITIZERS),
     )
+    return configured.with_libraries_in(library_paths)
 
 
 def _split_options(arguments: Sequence[str]) -> Iterator[tuple[str, str]]:
@@ -82,7 +79,3 @@ def _host_path(name: str) -> Path | None:
     ``.`` is not resolved, because the user's working directory probably holds the expected outputs.
     """
     return Path(os.path.realpath(name)) if os.path.normpath(name) != "." and os.path.exists(name) else None
-
-
-def _outside_system(directories: Sequence[Path]) -> tuple[Path, ...]:
-    return tuple(dict.fromkeys(path for path in directories if not path.is_relative_to(VISIBLE_INSIDE)))

@@ -11,7 +11,8 @@ from halo_forge.verifiers.joining import JoinedTests
 from halo_forge.verifiers.joining.includes import CPP_HEADERS
 from halo_forge.verifiers.languages import c
 from halo_forge.verifiers.languages.c_flags import with_flags
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, with_flag_replaced
+from halo_forge.verifiers.toolchain import CompiledLanguage, with_flag_replaced
+from halo_forge.verifiers.tools.compilers import c_compiler
 
 _STANDARD = re.compile(r"c\+\+ ?(20|23)\b", re.I)
 # "Do not use C++20", and "C++20 features are not allowed"
@@ -53,7 +54,7 @@ GCC = CompiledLanguage(
     language=Language.CPP,
     lexer=C_FAMILY,
     names="main.cpp",
-    tools=(Tool("g++", "apt install g++"),),
+    tools=(c_compiler("g++", "apt install g++"),),
     compile=("{g++}", c.ONLINE_JUDGE, c.SIGNED_CHAR, "{flags}", "-o", "program", "{source}", "{libraries}", "-pthread"),
     flags=("-O2", _DEFAULT_STANDARD),  # -w would also silence some errors
     ignores_default_warnings=True,
@@ -72,9 +73,9 @@ GCC = CompiledLanguage(
         partial(c.join, headers=CPP_HEADERS, source_name="main.cpp"), c.FAILED_ASSERTION, empty=c.NO_TESTS
     ),
 )
-_CLANG = Tool("clang++", "apt install clang")
+_CLANG = c_compiler("clang++", "apt install clang")
 CLANG = c.with_compiler(GCC, _CLANG, "-o", "program", "{source}", "{libraries}", "-pthread")
-_MINGW_GCC = Tool("x86_64-w64-mingw32-g++", "apt install g++-mingw-w64-x86-64")
+_MINGW_GCC = c_compiler("x86_64-w64-mingw32-g++", "apt install g++-mingw-w64-x86-64")
 _MINGW_ARGUMENTS = ("-static", "-o", "program.exe", "{source}", "{libraries}")
 MINGW = replace(c.with_compiler(GCC, _MINGW_GCC, *_MINGW_ARGUMENTS), product="", run=())  # it only compiles
 

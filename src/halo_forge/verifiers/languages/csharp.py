@@ -13,7 +13,8 @@ from halo_forge.errors import ToolchainError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage
+from halo_forge.verifiers.tools.installed import Tool
 
 _SYNTAX = ClassSyntax(
     lexer=CSHARP,
@@ -75,12 +76,11 @@ def _join_with_tests(parts: ProgramParts) -> Program:
     return Program(f"{source}\n{end}", SourceNames("main.cs"))
 
 
-def _find_roslyn(csc: Path) -> Path:
-    """Check that `csc` is the script that starts Roslyn on Mono, and resolve it. CHICKEN Scheme also has a csc."""
+def _require_roslyn(csc: Path) -> None:
+    """Check that `csc` is the script that starts Roslyn on Mono. CHICKEN Scheme also has a csc."""
     with csc.open("rb") as script:
         if b"csc.exe" not in script.read(4096):
             raise ToolchainError(f"{csc} is not Mono's C# compiler")
-    return csc.resolve()
 
 
 def _spec_for_compiler(compiler: Tool, *options: str) -> CompiledLanguage:
@@ -97,7 +97,7 @@ def _spec_for_compiler(compiler: Tool, *options: str) -> CompiledLanguage:
         lexer=CSHARP,
         with_main=_with_main,
         names="main.cs",
-        tools=(compiler, Tool("mono", "apt install mono-runtime")),
+        tools=(compiler, _MONO),
         compile=(*command, "{source}"),
         flags=("-optimize+", "-warn:0"),
         product="program.exe",
@@ -118,10 +118,11 @@ def _spec_for_compiler(compiler: Tool, *options: str) -> CompiledLanguage:
     )
 
 
+_MONO = Tool("mono", "apt install mono-runtime", files=("bin/mono", "lib/mono", "lib/libmono*", "etc/mono"))
 # The libraries that mcs refers to by default. Roslyn's own default is to load forty.
 _LIBRARIES = tuple(f"-r:{name}.dll" for name in ("System", "System.Core", "System.Xml", "Microsoft.CSharp"))
-_CSC = Tool("csc", "conda install -c conda-forge mono", version=("-version",), locate=_find_roslyn)
+_CSC = Tool("csc", "conda install -c conda-forge mono", version=("-version",), is_script=True, check=_require_roslyn)
 ROSLYN = _spec_for_compiler(_CSC, "-nologo", "-noconfig", *_LIBRARIES)
-MONO = replace(_spec_for_compiler(Tool("mcs", "apt install mono-mcs")), preferred=ROSLYN)
+MONO = replace(_spec_for_compiler(Tool("mcs", "apt install mono-mcs", is_script=True)), preferred=ROSLYN)
 
 TOOLCHAINS = {"mono": MONO}

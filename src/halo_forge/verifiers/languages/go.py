@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from pathlib import Path
 
 from halo_forge._util.scripts import source_file
 from halo_forge.answers.declarations import is_main, remove_declarations
@@ -19,7 +20,10 @@ from halo_forge.verifiers.joining.libraries import testify
 from halo_forge.verifiers.joining.shared_types import without_shared_types
 from halo_forge.verifiers.shortcuts.direct_go import DirectGo
 from halo_forge.verifiers.shortcuts.go_library import BUILD_CACHE, PACKAGE_LIST
-from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec
+from halo_forge.verifiers.tools.installed import Tool
+from halo_forge.verifiers.tools.observing import Launch
+from halo_forge.verifiers.tools.parts import Parts
 
 _SOLUTION, _TESTS = "solution_test.go", "tests_test.go"
 # The packages of the standard library that programs commonly use. If two share a name, the first one is imported.
@@ -188,12 +192,17 @@ _LIST_PACKAGES = f'mkdir -p {BUILD_CACHE} && GOCACHE="$PWD/unused" "$0" list std
 _BUILD = ("{go}", "build", "{flags}", "-o", "made/", "{source}")  # go build writes only programs to a directory
 _BUILD_TESTS = ("{go}", "test", "-c", "{flags}", "-o", "made/main", "{source}", "{other_sources}")
 
+
+def _goroot(go: Launch) -> Parts:
+    return Parts(tuple(map(Path, go.ask("env", "GOROOT").stdout.splitlines())))
+
+
 GO = CompiledLanguage(
     language=Language.GO,
     lexer=LEXER,
     with_main=_with_main,
     names="main.go",
-    tools=(Tool("go", "apt install golang-go", version=("version",)),),
+    tools=(Tool("go", "apt install golang-go", version=("version",), ask=_goroot),),
     compile=("/bin/sh", "-c", _LINK_CACHE, "{warm}", *_BUILD),
     product="made/main",
     run=("./made/main",),

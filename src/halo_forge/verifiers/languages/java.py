@@ -14,9 +14,11 @@ from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, Sou
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
 from halo_forge.verifiers.joining.libraries import javatuples
 from halo_forge.verifiers.shortcuts import resident_javac
-from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec
+from halo_forge.verifiers.tools.installed import Tool
 
 # Matches package, type, main and braces. The modifiers are limited, because a source may be megabytes of the same word.
+_JDK = (".", "lib/server/libjvm.so")  # java loads this library by itself, and it needs further ones
 _TOKEN = re.compile(
     r"(?P<package>\bpackage\s+(?P<path>[\w.]+)\s*;)"
     r"|(?P<type>(?P<public>\bpublic\s+)?(?:(?:abstract|final|sealed|non-sealed|strictfp|static)\s+){0,7}"
@@ -118,7 +120,7 @@ JAVA = CompiledLanguage(
     lexer=LEXER,
     with_main=_in_class,
     names=names_of,
-    tools=(Tool("javac", _INSTALL), Tool("java", _INSTALL)),
+    tools=(Tool("javac", _INSTALL, files=_JDK), Tool("java", _INSTALL, files=_JDK)),
     compile=("{javac}", "-J-XX:SharedArchiveFile={warm}/javac.jsa", *_COMPILE),
     flags=("-nowarn",),
     product="made/",

@@ -15,7 +15,8 @@ from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.examples import without_examples
 from halo_forge.verifiers.joining.modules import link_modules
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, literal
+from halo_forge.verifiers.toolchain import CompiledLanguage, literal
+from halo_forge.verifiers.tools.installed import Tool
 
 FAILED_ASSERTION = re.compile(rb"AssertionError|ERR_ASSERTION")
 _EXPORT = re.compile(  # "export " before a declaration, or a whole line such as "export { f };"
@@ -125,7 +126,7 @@ NODE = CompiledLanguage(
     language=Language.JAVASCRIPT,
     lexer=LEXER,
     names=_names,
-    tools=(Tool("node", "apt install nodejs"),),
+    tools=(Tool("node", "apt install nodejs", files=("lib/node_modules", "bin/npm", "bin/npx")),),
     compile=("{node}", "--check", "{flags}", "{source}"),
     product="",  # nothing is built: the source itself is run
     run=("{node}", *NODE_RUN, "{source}"),

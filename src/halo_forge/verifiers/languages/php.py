@@ -7,7 +7,8 @@ from halo_forge.answers.lexer import PHP as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.examples import without_examples
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage
+from halo_forge.verifiers.tools.installed import Tool
 
 _OPENING_TAG = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
 _OUTER_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end

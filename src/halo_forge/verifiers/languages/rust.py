@@ -5,21 +5,20 @@ cargo can use the crates that are installed on the system.
 
 from __future__ import annotations
 
-import os
 import re
-import subprocess
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.declarations import declarations, identifiers
 from halo_forge.answers.lexer import RUST
-from halo_forge.errors import JudgeError, ToolchainError
+from halo_forge.errors import JudgeError
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
 from halo_forge.verifiers.joining.shared_types import without_shared_types
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, with_flag_replaced
+from halo_forge.verifiers.toolchain import CompiledLanguage, with_flag_replaced
+from halo_forge.verifiers.tools.compilers import c_compiler
+from halo_forge.verifiers.tools.installed import Tool
 
 _MAIN = re.compile(r"(?:\bpub\s+)?\bfn\s+main\s*\(\s*\)[^{;]*\{")
 _EXIT = re.compile(r"(?<![\w:])(?:std::)?process::exit(?=\s*\()")
@@ -123,22 +122,6 @@ def _without_unused_crates(text: str, program: str, prompt: str) -> str:
     return _USE.sub(keep_if_used, text)
 
 
-def _resolve_rustup(on_path: Path) -> Path:
-    """The real path of a tool, because PATH often has rustup's launcher, which needs the user's home directory."""
-    sysroot = subprocess.run(
-        [on_path.with_name("rustc"), "--print", "sysroot"],
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-        env=os.environ | {"RUST_BACKTRACE": "0"},
-    )
-    tool = Path(sysroot.stdout.strip(), "bin", on_path.name)
-    if sysroot.returncode != 0 or not tool.is_file():
-        raise ToolchainError(f"{on_path} does not work: {sysroot.stderr.strip() or 'it has no toolchain'}")
-    return tool
-
-
 def _second_try(flags: tuple[str, ...], _problem: Problem, errors: str) -> tuple[str, ...]:
     return with_flag_replaced(flags, "--edition=2021", "--edition=2024") if _NEEDS_2024.search(errors) else flags
 
@@ -146,8 +129,8 @@ def _second_try(flags: tuple[str, ...], _problem: Problem, errors: str) -> tuple
 _FAILED_ASSERTION = re.compile(rb"\bassertion .*failed")
 _NEEDS_2024 = re.compile(r"^error.*(?:Rust|edition) 2024", re.M)  # "let chains are only allowed in Rust 2024 or later"
 _NO_TESTS = "fn main() {}"
-_RUSTC = Tool("rustc", "apt install rustc", locate=_resolve_rustup)
-_CC = Tool("cc", "apt install gcc libc6-dev")
+_RUSTC = Tool("rustc", "apt install rustc", files=("lib/rustlib", "bin/rustdoc", "bin/rustfmt", "bin/clippy-driver"))
+_CC = c_compiler("cc", "apt install gcc libc6-dev")
 _RUSTC_START = ("{rustc}", "--crate-type=bin", "--cap-lints=allow", "--error-format=human", "--color=never")
 _RUSTC_END = ("{flags}", "-C", "linker={cc}", "-o", "program", "{source}")
 _CARGO_START = ("/bin/sh", "-c", shell_script(__package__, "cargo_build.sh"), "{cargo}", "{rustc}", "{cc}", "{source}")
@@ -167,7 +150,7 @@ RUSTC = CompiledLanguage(
 )
 CARGO = replace(
     RUSTC,
-    tools=(Tool("cargo", "apt install cargo", locate=_resolve_rustup), _RUSTC, _CC),
+    tools=(Tool("cargo", "apt install cargo", files=("bin/cargo-clippy", "bin/cargo-fmt")), _RUSTC, _CC),
     compile=(*_CARGO_START, "{flags}"),
     flags=("--release",),
     second_try=None,

@@ -2,13 +2,13 @@
 
 import re
 from dataclasses import replace
-from pathlib import Path
 
 from halo_forge.answers.lexer import JAVASCRIPT
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts
 from halo_forge.verifiers.languages.javascript import FAILED_ASSERTION, NODE, NODE_RUN, join_script, run_tests
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
+from halo_forge.verifiers.toolchain import CompiledLanguage
+from halo_forge.verifiers.tools.installed import Tool
 
 # Tests written for a compiler without node's types declare `require` themselves. The declaration is removed, because
 # node's types already have one.
@@ -33,7 +33,7 @@ TSC = CompiledLanguage(
     language=Language.TYPESCRIPT,
     lexer=JAVASCRIPT,
     names="main.ts",
-    tools=(Tool("tsc", "npm install -g typescript @types/node", locate=Path.resolve), *NODE.tools),
+    tools=(Tool("tsc", "npm install -g typescript @types/node", is_script=True), *NODE.tools),
     compile=(
         "{node}",
         "{tsc}",

@@ -33,9 +33,9 @@ from halo_forge.verifiers.python.shipped import (
     ZYGOTE_LIMITS,
     archive,
     install_prefix,
-    refuse_home,
     sources,
 )
+from halo_forge.verifiers.tools.parts import links_followed, refuse_home
 
 _TIMEOUT_S = 120
 _ENV = {"PYTHONHASHSEED": "0"}
@@ -189,14 +189,5 @@ def _mount_paths(executable: Path, prefixes: Iterable[str], directories: Iterabl
         refuse_home(real_executable, directory)
         visible_paths.add(directory)
         yield directory
-    links = (link for path in (str(executable), *prefixes, *directories) for link in _symlinks_followed(Path(path)))
+    links = (link for path in (str(executable), *prefixes, *directories) for link in links_followed(Path(path)))
     yield from (link for link in dict.fromkeys(links) if not any(link.is_relative_to(other) for other in visible_paths))
-
-
-def _symlinks_followed(path: Path) -> Iterator[Path]:
-    """Each symbolic link that is passed while the absolute `path` is resolved, such as ``env/bin/python``."""
-    for step in (*reversed(path.parents), path):
-        if step.is_symlink():
-            link = step.parent.resolve() / step.name
-            yield link
-            yield from _symlinks_followed(link.parent / link.readlink())

@@ -22,6 +22,7 @@ from halo_forge.errors import JudgeError, ToolchainError, pip_install
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Zygote
 from halo_forge.sandbox.zygote.archive import ZYGOTE, ZYGOTE_PACKAGE, bytecode, zipped
 from halo_forge.verifiers import inside
+from halo_forge.verifiers.tools.parts import refuse_home
 
 VISIBLE_INSIDE = Path("/usr")  # the host directory that every sandbox can see
 _PACKAGE = "inside"
@@ -137,25 +138,12 @@ def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygo
     return Zygote(start, runs_programs=True, own_mounts=mounts, min_uses=3)
 
 
-def install_prefix(tool: Path) -> tuple[Path, ...]:
-    """The directory that must be visible in the sandbox for `tool` to work; none if the tool is under /usr.
-
-    Any other tool is assumed to be ``PREFIX/bin/tool`` with its libraries under ``PREFIX``, or
-    ``PREFIX/node_modules/…/tool`` if npm installed it.
+def install_prefix(python: Path) -> tuple[Path, ...]:
+    """The directory that must be visible in the sandbox for ``PREFIX/bin/python`` to work; none if it is under /usr.
 
     Raises ToolchainError if that directory contains the user's home directory, which programs must not see.
     """
-    if tool.is_relative_to(VISIBLE_INSIDE):
+    if python.is_relative_to(VISIBLE_INSIDE):
         return ()
-    modules = [parent for parent in tool.parents if parent.name == "node_modules"]
-    prefix = modules[-1].parent if modules else tool.parent.parent  # the outermost node_modules
-    refuse_home(tool, prefix)
-    return (prefix,)
-
-
-def refuse_home(tool: Path, directory: Path) -> None:
-    """Raise ToolchainError if programs would see the user's home directory, because `tool` needs `directory`."""
-    if Path.home().is_relative_to(directory):
-        raise ToolchainError(
-            f"{tool} can't be used, because programs would see all of {directory}; install it in a directory of its own"
-        )
+    refuse_home(python, python.parent.parent)
+    return (python.parent.parent,)

@@ -113,7 +113,7 @@ class ResidentJavac:
 
 def _start(toolchain: Toolchain, javac_arguments: list[str], command: Command) -> Command:
     """The command that starts a compiler, with the options that javac's JVM has, and a smaller heap."""
-    java = toolchain.tools["javac"].resolve().with_name("java")  # the one on the PATH may be of another JDK
+    java = toolchain.programs["javac"].resolve().with_name("java")  # the one on the PATH may be of another JDK
     options = [argument.removeprefix("-J") for argument in javac_arguments if argument.startswith("-J")]
     argv = (str(java), *options, *_JVM_OPTIONS, "-cp", str(toolchain.warm), "ResidentJavac")
     return Command(argv, replace(command.limits, cpu_s=UNLIMITED_S), read_only=command.read_only, env=command.env)

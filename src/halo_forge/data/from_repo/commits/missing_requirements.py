@@ -145,7 +145,7 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
         yield f"the tests name the variable {name}, which they don't get; pass it with --env {name}"
     for name in missing_modules:
         if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:  # "jq: not found"
-            yield f"the sandbox does not show {quote_path(program)}; install {name} below /usr"
+            yield f"the sandbox does not show {quote_path(program)}; start it in --test, or install it below /usr"
         else:
             where = "" if container_host() is None else " in the container (see halo-forge manual container)"
             yield f"{quote(name)} is missing; install the dependencies of the tests{where}"

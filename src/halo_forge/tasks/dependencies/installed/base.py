@@ -7,12 +7,11 @@ import re
 import shutil
 from collections.abc import Callable, Iterable, Sequence, Set
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.types.project import Tree
 
-_SYSTEM = Path("/usr")  # already mounted in every sandbox
 _SKIPPED = frozenset({"vendor", "node_modules", "testdata", "fixtures", "__fixtures__"})  # third-party directories
 
 
@@ -31,22 +30,6 @@ class Packages:
     secret: Sequence[Path]
     linking: Sequence[str]
     path: Sequence[str] = ()
-
-    def with_programs(self, *names: str) -> Packages:
-        """Return a copy that also mounts the programs `names` and adds them to PATH, if they are outside /usr."""
-        mounted, path = list(self.read_only), list(self.path)
-        for program in filter(None, map(shutil.which, names)):
-            # The entry on PATH may be a link into the installation: /opt/bin/pnpm -> /opt/lib/node_modules/pnpm/…
-            link = Path(os.path.realpath(os.path.dirname(program)), os.path.basename(program))
-            real_path = Path(os.path.realpath(link))
-            if real_path.is_relative_to(_SYSTEM) or (directory := _installation_directory(real_path)) is None:
-                continue
-            mounted.append(directory)
-            if not link.is_relative_to(_SYSTEM):
-                if not link.is_relative_to(directory):
-                    mounted.append(link)
-                path.append(str(link.parent))
-        return replace(self, read_only=mounted, path=path)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,12 +85,3 @@ def tool_prefixes(tool: str) -> list[Path]:
     """The directory in which a tool is installed, such as ``/opt/node``; empty if it is not on PATH."""
     program = shutil.which(tool)
     return [] if program is None else [Path(os.path.realpath(program)).parents[1]]
-
-
-def _installation_directory(program: Path) -> Path | None:
-    """The directory to mount for a program; ``None`` if mounting it would also expose the user's other files."""
-    packages = [parent for parent in program.parents if parent.parent.name == "node_modules"]
-    prefix = program.parents[1] if program.parent.name == "bin" else program.parent
-    directory = packages[-1] if packages else prefix  # for an npm package, the outermost one
-    user_data = (Path.home() / ".local/share").resolve()
-    return None if user_data.is_relative_to(directory) else directory  # as for a program in ~/bin or ~/.local/bin

@@ -58,7 +58,7 @@ def _packages(repository: Path, directories: Sequence[Path], own_names: Set[str]
     # These directories record the download URLs, which may contain a password.
     credentials = glob_in(directories, ["*-src/.git", "*-subbuild", "*-tmp"])
     linking = shlex.join(["link_cmake", *settings])
-    return Packages(directories, [*copies, *credentials], [linking]).with_programs("cmake", "ninja")
+    return Packages(directories, [*copies, *credentials], [linking])
 
 
 ECOSYSTEM = Ecosystem("CMakeLists.txt", _own_names, _locate, _packages)

@@ -57,7 +57,7 @@ def _packages(repository: Path, directories: Sequence[Path], own_names: Set[str]
     credentials = [*_settings_files(), *glob_in(configuration, ["settings*"])]  # they may have passwords
     copies = [jar for name in own_names for jar in _project_jars(name, directories)]
     linking = shlex.join(["link_maven", _offline_settings(directories)])
-    return Packages([*directories, *configuration], [*copies, *credentials], [linking]).with_programs("mvn")
+    return Packages([*directories, *configuration], [*copies, *credentials], [linking])
 
 
 def _project_jars(name: str, repositories: Sequence[Path]) -> Iterator[Path]:

@@ -46,7 +46,7 @@ def _node_packages(repository: Path, directories: Sequence[Path], own_names: Set
     copies += [directory / name for directory in global_directories for name in own_names if name and ".." not in name]
     credentials = [prefix / "etc/npmrc" for prefix in tool_prefixes("node")]
     to_hide = [*copies, *glob_in(resolved, _NODE_CACHES), *credentials]
-    return Packages(resolved, to_hide, [*linking, "link_package_managers"], _BIN_PATH).with_programs("pnpm", "yarn")
+    return Packages(resolved, to_hide, [*linking, "link_package_managers"], _BIN_PATH)
 
 
 def _installed_packages(directory: Path) -> Iterator[Path]:

@@ -1,0 +1,38 @@
+"""Finds the versions of the programs that problems' commands name, by asking them in the sandbox."""
+
+from __future__ import annotations
+
+import re
+
+from halo_forge.sandbox.base import Command
+from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.registry import shell_tools, usual_tools
+from halo_forge.verifiers.tools.installed import version_line
+from halo_forge.verifiers.tools.shell import command_names, is_users_own
+
+_VERSION = re.compile(r".*\d\.\d.*")
+
+
+def versions_used(context: JudgeContext, commands: str) -> dict[str, str]:
+    """The version of each compiler, build tool or program of the user that `commands` start, if it states one.
+
+    The distribution's other programs, such as ``cp`` and ``sed``, are left out, so that results from two machines can
+    be compared.
+    """
+    versions = {}
+    for name in command_names(commands):
+        if (found := usual_tools().get(name)) is not None:
+            versions[name] = found.version
+        elif is_users_own(name):
+            versions |= _stated_version(context, name)
+    return versions
+
+
+def _stated_version(context: JudgeContext, name: str) -> dict[str, str]:
+    python = context.interpreter
+    tools = shell_tools(python, name)
+    argv = ("/usr/bin/env", name, "--version")
+    limits = context.compile_limits(address_space=False)
+    execution = context.run(Command(argv, limits, read_only=(*python.read_only, *tools.read_only), env=tools.env))
+    stated = _VERSION.search(execution.stdout.decode(errors="replace"))
+    return {} if stated is None or execution.exit_code != 0 else {name: version_line(name, stated[0])}
