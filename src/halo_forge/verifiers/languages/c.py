@@ -26,16 +26,21 @@ from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, Sou
 from halo_forge.verifiers.joining.includes import C_HEADERS, missing_headers
 from halo_forge.verifiers.joining.shared_types import shared_types, without_shared_types
 from halo_forge.verifiers.languages.c_flags import with_flags
-from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec
+from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, with_flag_replaced
 from halo_forge.verifiers.tools.compilers import c_compiler
 from halo_forge.verifiers.tools.installed import Tool
 
 FAILED_ASSERTION = re.compile(rb"Assertion [`'].* failed")
+ERROR_IN_SOURCE = re.compile(r":\d+: error: ")  # and not a missing header, or an error of the linker
 NO_TESTS = "int main(void) {}"
+# Neither standard contains the other, and the default depends on the compiler's version. Older compilers know only 2x.
+_C17, _C23 = "-std=gnu17", "-std=gnu2x"
+_FORMER_WARNING = re.compile(r": error: .*\[-W([\w-]+)\]$", re.M)
 MAIN = re.compile(r"\bmain\s*\(([^)]*)\)\s*(?:noexcept\s*)?(?:->\s*int\s*)?\{")
 _EXIT = re.compile(r"(?<![\w.>:])(?<!void )(?:std)?(?:::)?exit(?=\s*\(\s*[^\s)])")  # a call
 _LOCAL_INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*"([^"\n]+)".*', re.M)
 _STANDARD_IMPORT = re.compile(r"^(?:#include *<(?:\w+|(?:bits/)?std[\w+]+\.h)>|using (?:namespace )?std\b).*\n", re.M)
+_STD_MODULE = re.compile(r"^[ \t]*import[ \t]+std(?:\.compat)?[ \t]*;", re.M)
 _CONTINUED_LINE = re.compile(r"(?:\\|\?\?/)[ \t\f\v]*\r?\n")  # ??/ is the trigraph for a backslash
 _DIRECTIVE = re.compile(r"#|%:|\?\?=")  # "#" with its digraph and trigraph
 _WHITESPACE = re.compile(r"[\s\0]*")
@@ -65,7 +70,7 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
     """
     solution_files = _solution_files(parts, headers)
     exit_name = parts.secret_name("halo_forge_exit")
-    parts = parts.normalized(C_FAMILY).with_own_exit(C_FAMILY, _EXIT, exit_name)
+    parts = _without_std_module(parts).normalized(C_FAMILY).with_own_exit(C_FAMILY, _EXIT, exit_name)
     has_includes = "#include" in parts.answer and not parts.is_completion
     answer = "" if has_includes else missing_headers(parts.answer, parts.prompt, headers)
     if parts.is_completion:
@@ -101,6 +106,14 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
         answer = pushes + answer + pushes.replace("#pragma push", "#pragma pop")
     source = f"{before}{answer}#include <assert.h>\n{after}"
     return Program(_without_includes(source, solution_files), SourceNames(source_name))
+
+
+def _without_std_module(parts: ProgramParts) -> ProgramParts:
+    """The parts with the whole library in place of ``import std;``, after which g++ can't read the tests' includes."""
+    as_include = partial(_STD_MODULE.sub, "#include <bits/stdc++.h>")
+    return replace(
+        parts, prompt=as_include(parts.prompt), answer=as_include(parts.answer), tests=as_include(parts.tests)
+    )
 
 
 def _is_example(item: Declaration) -> bool:
@@ -213,10 +226,19 @@ def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
 def with_compiler(gcc: CompiledLanguage, compiler: Tool, *arguments: str) -> CompiledLanguage:
     """The toolchain `gcc` with another compiler, which gets `arguments` after the flags and none of gcc's speed-ups."""
     command = (f"{{{compiler.name}}}", ONLINE_JUDGE, SIGNED_CHAR, "{flags}", *arguments)
-    return replace(gcc, tools=(compiler,), compile=command, headers=None, warm=None)
+    return replace(gcc, tools=(compiler,), compile=command, with_flags=with_flags, headers=None, warm=None)
 
 
-def with_libatomic(flags: tuple[str, ...], _problem: Problem, errors: str) -> tuple[str, ...]:
+def _second_try(flags: tuple[str, ...], problem: Problem, errors: str) -> tuple[str, ...]:
+    if not ERROR_IN_SOURCE.search(errors):
+        return with_libatomic(flags, errors)
+    if not problem.has_fixed_standard:
+        return with_flag_replaced(flags, _C17, _C23)
+    # Published harnesses have compilers that only warn of these errors, such as an implicit declaration.
+    return tuple(dict.fromkeys((*flags, *(f"-Wno-error={name}" for name in sorted(_FORMER_WARNING.findall(errors))))))
+
+
+def with_libatomic(flags: tuple[str, ...], errors: str) -> tuple[str, ...]:
     """The flags with the library for large atomic types, if the linker misses it. Not every system has it."""
     is_missed = re.search(r"undefined (?:reference to|symbol:) .?__atomic_", errors) and "-latomic" not in flags
     return (*flags, "-latomic") if is_missed else flags
@@ -232,9 +254,9 @@ GCC = CompiledLanguage(
     names="main.c",
     tools=(c_compiler("gcc", "apt install gcc libc6-dev"),),
     compile=("{gcc}", ONLINE_JUDGE, SIGNED_CHAR, "{flags}", "-o", "program", "{source}", "{libraries}", "-lm"),
-    flags=("-w", "-O2"),
+    flags=("-w", "-O2", _C17),
     with_flags=with_flags,
-    second_try=with_libatomic,
+    second_try=_second_try,
     compile_env=MALLOC_ENV,
     headers=Headers(
         flags=rf"{KNOWN_FLAGS}|-std=(c|gnu)(99|11|17|18|2x|23)",

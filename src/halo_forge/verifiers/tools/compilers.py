@@ -21,7 +21,7 @@ _SEARCH_VARIABLES = ("CPATH", "C_INCLUDE_PATH", "CPLUS_INCLUDE_PATH", "LIBRARY_P
 _COMPANIONS = ("bin/*gcov", "bin/*gcc-ar", "bin/*gcc-nm", "bin/*gcc-ranlib")  # for coverage and link-time optimisation
 _COMMAND = re.compile(r'^ ("?/.* -E .*)', re.M)  # the preprocessor's command, as -v prints it
 _HEADER_DIRECTORIES = re.compile(r"^#include \"\.\.\.\" search starts here:$(.*?)^End of search list", re.M | re.S)
-_CONFIGURATION = re.compile(r"^(?:Configuration file:|Reading specs from) (/.*)", re.M)
+_STATED_FILE = re.compile(r"^(?:COLLECT_GCC=|Configuration file: |Reading specs from )(/.*)", re.M)
 _LIBRARY_DIRECTORIES = re.compile(r"^libraries: =?(.*)", re.M)
 
 
@@ -47,7 +47,7 @@ def _parts(language: str, launch: Launch) -> Parts:
     paths = (
         *_passes(preprocessor, launch.program),
         *binutils,
-        *map(Path, _CONFIGURATION.findall(report)),
+        *map(Path, _STATED_FILE.findall(report)),
         *sysroots,
         *filter(Path.is_absolute, headers),
         *libraries,

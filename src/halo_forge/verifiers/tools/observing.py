@@ -20,8 +20,9 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from subprocess import DEVNULL, PIPE, Popen
 
-from halo_forge.errors import ToolchainError, last_line
+from halo_forge.errors import ToolchainError
 from halo_forge.sandbox import proc
 
 TIMEOUT_S = 60
@@ -59,26 +60,23 @@ class Launch:
 def observe(command: Path, arguments: Sequence[str]) -> tuple[Launch, str]:
     """Run a command that prints something, and return how it has started its program, and the output.
 
-    Raises ToolchainError if it fails without output.
+    Raises ToolchainError if it does not end.
     """
     argv = ["/bin/sh", "-c", _WAIT_AND_RUN, "observe", str(command), *arguments]
-    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    with subprocess.Popen(argv, env=os.environ | _QUIET, process_group=0, **pipes) as shell:  # type: ignore[call-overload]
+    with Popen(argv, stdin=PIPE, stdout=PIPE, stderr=DEVNULL, env=os.environ | _QUIET, process_group=0) as shell:
         try:
             launch = _launch_at_first_output(shell, arguments)
-            output, errors = shell.communicate(timeout=TIMEOUT_S)
+            output, _ = shell.communicate(timeout=TIMEOUT_S)
         except subprocess.TimeoutExpired:
             raise ToolchainError(f"{command} does not print its version within {TIMEOUT_S} s") from None
         finally:
             if shell.returncode is None:
                 os.killpg(shell.pid, signal.SIGKILL)
 
-    if shell.returncode != 0 and not output:
-        raise ToolchainError(f"{command} does not work: {last_line(errors) or f'exit status {shell.returncode}'}")
     return launch or Launch(command), output.decode(errors="replace")
 
 
-def _launch_at_first_output(shell: subprocess.Popen[bytes], arguments: Sequence[str]) -> Launch | None:
+def _launch_at_first_output(shell: Popen[bytes], arguments: Sequence[str]) -> Launch | None:
     """Let the waiting shell run its command, and inspect the innermost process that has got the `arguments`."""
     assert shell.stdin is not None
     assert shell.stdout is not None

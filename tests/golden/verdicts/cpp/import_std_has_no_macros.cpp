@@ -1,0 +1,3 @@
+import std;
+
+int main() { return INT_MAX == 0; }

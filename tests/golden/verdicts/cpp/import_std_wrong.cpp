@@ -1,0 +1,3 @@
+import std.compat;
+
+int main() { printf("%d", std::max(3, 4)); }
