@@ -56,7 +56,7 @@ BLOCKS = {
 }  # fmt: skip
 COMMANDS = {
     Language.CPP: ("g++", "main.cpp", ("-w", "-O2", "-std=gnu++17"), ("-pthread",)),
-    Language.C: ("gcc", "main.c", ("-w", "-O2"), ("-lm",)),
+    Language.C: ("gcc", "main.c", ("-w", "-O2", "-std=gnu17"), ("-lm",)),
 }
 C_BODIES = (
     ('int main(void) { long s = 0; for (int i = 1; i <= N; i++) s += i; printf("%ld\\n", s); return 0; }\n',

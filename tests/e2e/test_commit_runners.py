@@ -130,7 +130,7 @@ def test_a_workspaces_package_is_tested_by_its_script_after_a_build(halo: Comman
 @needs("cmake")
 def test_cmake_builds_each_answer_and_keeps_its_own_list_of_tests(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"
-    build = 'cmake_minimum_required(VERSION 3.20)\nproject(a C)\noption(A_TESTS "Tests" OFF)\nif(A_TESTS)\n'
+    build = 'cmake_minimum_required(VERSION 4.4)\nproject(a C)\noption(A_TESTS "Tests" OFF)\nif(A_TESTS)\n'
     build += "enable_testing()\nadd_executable(check check/main_test.c)\nadd_test(check check)\nendif()\n"
     test = '#include "../a.h"\nint main(void) { return twice(%s) != 2 * %s; }\n'
     commit(

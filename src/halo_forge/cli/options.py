@@ -409,7 +409,7 @@ class JudgingOptions(Options):
             role=Role.FLAGS,
             metavar="FLAGS",
             help="Replace the compiler's flags.",
-            show_default="C: -w -O2; C++: -O2 -std=gnu++17",
+            show_default="C: -w -O2 -std=gnu17; C++: -O2 -std=gnu++17",
         ),
     ] = None
     python: Annotated[

@@ -1,9 +1,7 @@
 #ifndef RING_H
 #define RING_H
 
-#include <stdbool.h>
-
-#define RING_CAPACITY 4
+constexpr int RING_CAPACITY = 4;
 
 /* A queue of fixed size. All zeros is an empty one. */
 struct ring {

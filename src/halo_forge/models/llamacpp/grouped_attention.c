@@ -11,7 +11,7 @@
 struct ggml_compute_params;
 
 void ggml_compute_forward_mul_mat(const struct ggml_compute_params *params, struct ggml_tensor *product);
-__attribute__((weak)) bool __real_ggml_compute_forward_mul_mat_tiled(
+[[gnu::weak]] bool __real_ggml_compute_forward_mul_mat_tiled(
     const struct ggml_compute_params *params, struct ggml_tensor *product);
 
 // A tensor of shape (length, 1, heads, slots), seen as (length, group, heads / group, slots).

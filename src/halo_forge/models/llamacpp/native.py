@@ -51,11 +51,12 @@ _INSTRUCTIONS = {
 }
 _ADDITION = Path(__file__).with_name("grouped_attention.c")
 _PROJECT = f"""\
-cmake_minimum_required(VERSION 3.14)
+cmake_minimum_required(VERSION 4.4)
 project(native C CXX)
 set(GGML_LLAMAFILE ON)  # llama.cpp's default, which ggml alone lacks
 add_subdirectory(ggml)
 target_sources(ggml-cpu PRIVATE ${{CMAKE_SOURCE_DIR}}/{_ADDITION.name})
+target_compile_features(ggml-cpu PRIVATE c_std_23)
 target_link_options(ggml-cpu PRIVATE LINKER:--wrap=ggml_compute_forward_mul_mat_tiled)
 """
 _CHECK = (
@@ -191,8 +192,8 @@ def _has_gpu_backend() -> bool:
 
 
 def _cmake() -> str | None:
-    """pip installs cmake beside halo-forge, which need not be on the ``PATH``."""
-    return shutil.which("cmake") or shutil.which("cmake", path=sysconfig.get_path("scripts"))
+    """pip installs cmake beside halo-forge, which need not be on the ``PATH``. The system's may be too old."""
+    return shutil.which("cmake", path=sysconfig.get_path("scripts")) or shutil.which("cmake")
 
 
 def _directory() -> Path:

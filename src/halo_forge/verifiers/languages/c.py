@@ -220,6 +220,7 @@ def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
         omitted: libraries that are left out completely.
     """
     script = shell_script(__package__, "prepare_linking.sh")
+    omitted = ("libatomic_asneeded", *omitted)  # GCC 16 offers libatomic to every program
     return PrecompileSpec(source, compile=("/bin/sh", "-c", script, compiler, "{source}", *omitted), product="linking/")
 
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
 import select
 import shutil
 import signal
@@ -27,6 +28,7 @@ from halo_forge.sandbox import proc
 
 TIMEOUT_S = 60
 _WAIT_AND_RUN = 'read -r line; exec "$@"'  # the command starts when its standard input is closed
+_DETOUR = re.compile(r"/[^,:=]*/\.\.(?=/|$)")  # "/opt/scripts/..", through a directory that the sandbox does not show
 _QUIET = {
     "GO_TELEMETRY_CHILD": "2",  # otherwise go starts a background process once a day
     "GOTOOLCHAIN": "local",  # otherwise a go.mod in the working directory could make it download another Go
@@ -104,12 +106,18 @@ def _launch_of(pid: int, arguments: Sequence[str]) -> Launch | None:
         name, *given = _strings_in(f"/proc/{pid}/cmdline")
         start = given.index(arguments[0])
         env = {key: value for key, _, value in (entry.partition("=") for entry in _strings_in(f"/proc/{pid}/environ"))}
-        file = Path(f"/proc/{pid}/exe").readlink()
 
-        named = shutil.which(name, path=env.get("PATH"))
-        program = Path(named).absolute() if named is not None and file.samefile(named) else file
+        program = _as_named(Path(f"/proc/{pid}/exe").readlink(), shutil.which(name, path=env.get("PATH")))
+        given = [_DETOUR.sub(lambda path: os.path.realpath(path[0]), argument) for argument in given]
         return Launch(program, tuple(given[:start]), tuple(given[start + len(arguments) :]), env)
     return None
+
+
+def _as_named(file: Path, named: str | None) -> Path:
+    """The link by which a program was started, or else its file."""
+    if named is None or not file.samefile(named):
+        return file
+    return Path(named).parent.resolve() / Path(named).name
 
 
 def _strings_in(path: str) -> list[str]:

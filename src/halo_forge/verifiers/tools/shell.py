@@ -30,8 +30,7 @@ from halo_forge.verifiers.tools.observing import Launch
 BUILD_TOOLS = (
     c_compiler("c++"),
     c_compiler("cpp"),
-    Tool("make"),
-    Tool("ninja"),
+    *(Tool(name) for name in ("ar", "as", "ld", "ranlib", "make", "ninja")),
     Tool("cmake", files=("bin/ctest", "bin/cpack", *parts.NAMED_DIRECTORIES)),
     # Its conf/settings.xml may have passwords.
     Tool("mvn", is_script=True, files=("bin/m2.conf", "bin/jvm.config", "boot", "lib", "conf/logging")),
