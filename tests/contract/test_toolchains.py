@@ -230,7 +230,7 @@ def test_a_project_gets_a_program_in_the_home_directory_and_records_its_version(
 
     verdict = verdict_on_project(tasks, test)
     assert verdict.passed, verdict.detail
-    assert tasks.set_up([project(test)], lambda event: None).versions == {name: f"{name} 9.8"}
+    assert tasks.tool_versions([project(test)]) == {name: f"{name} 9.8"}
 
 
 def test_a_tool_among_pythons_packages_is_shown_without_them(home: Home, each_sandbox: Sandbox) -> None:
@@ -248,7 +248,7 @@ def test_a_program_that_only_a_problem_names_never_runs_outside_the_sandbox(home
     home.script(".local/bin/publish", f"touch {home.path}/published")
     tasks = tasks_for(sandbox, Language.BASH)
 
-    tasks.set_up([project("publish")], lambda event: None)
+    tasks.tool_versions([project("publish")])
     verdict_on_project(tasks, "publish")
     assert not (home.path / "published").exists()
 

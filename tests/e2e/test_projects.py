@@ -76,7 +76,7 @@ def test_the_audit_finds_a_project_that_passes_untouched(halo: CommandLine, fold
 
 def test_the_prompt_shows_no_hidden_file() -> None:
     (problem,) = load_problems(str(EXAMPLE)).problems
-    assert "#define RING_CAPACITY" in problem.prompt
+    assert "constexpr int RING_CAPACITY" in problem.prompt
     assert "ring->count--" in problem.prompt
     assert "wraps_around" not in problem.prompt
 

@@ -51,7 +51,7 @@ PARTS: Mapping[str, CachePart] = {
     "swe-bench": CachePart("clones, environments and checked instances", "the oldest above HALO_FORGE_SWE_CACHE_GB"),
     "dependencies": CachePart("packages of projects"),
     "headers": CachePart("precompiled headers", "the oldest above 2 GiB"),
-    "toolchains": CachePart("what compilers need for every program"),
+    "toolchains": CachePart("what compilers need for every program, and links to your tools"),
     "checkers": CachePart("compiled checkers and interactors", "the oldest above 1 GiB"),
     "testlib": CachePart("the header testlib.h"),
     "references": CachePart("which references have passed"),

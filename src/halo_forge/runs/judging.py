@@ -245,6 +245,8 @@ def open_judging(
             tools.pop("pytest", None)  # Python's verifier lists it even if no problem uses it
         problems = mark_unavailable(adapt_to_verifier(problems, settings.verifier, listener))
         tools |= dependency_versions(opened.tasks, problems, listener, config.python)
+        if settings.cluster is None or settings.uses_ray:  # a server has tools of its own, and does not state these
+            tools |= opened.tasks.tool_versions(problems.problems)
         special_judge.prepare(problems.problems)
         check_frameworks(opened.tasks.programs, problems.problems)
         workers = settings.worker_count

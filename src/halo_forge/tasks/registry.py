@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from halo_forge.errors import UserError, quote
 from halo_forge.tasks import single_file
@@ -12,6 +12,7 @@ from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.tasks.function import task as function
 from halo_forge.tasks.project import task as project
 from halo_forge.tasks.swe_bench import task as swe_bench
+from halo_forge.tasks.used_tools import naming_commands, versions_used
 from halo_forge.types import Language, Problem, Sample, Verdict
 from halo_forge.types.events import Listener
 from halo_forge.types.plan import Download
@@ -65,6 +66,12 @@ class Tasks:
     def of(self, problem: Problem) -> Task:
         """The task that handles a problem."""
         return self._tasks[kind_of(problem)]
+
+    def tool_versions(self, problems: Iterable[Problem]) -> dict[str, str]:
+        """The versions of the tools that the problems' own commands name."""
+        context = self.context.judge
+        commands = dict.fromkeys(naming_commands(context, problem) for problem in problems if problem.fault is None)
+        return versions_used(context, "\n".join(commands))
 
     def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
         """See `NeedsSetUp.dependencies`. Duplicates are skipped."""

@@ -1,16 +1,27 @@
-"""Finds the versions of the programs that problems' commands name, by asking them in the sandbox."""
+"""Finds the programs that a problem's commands name, and their versions for the run's record."""
 
 from __future__ import annotations
 
 import re
 
 from halo_forge.sandbox.base import Command
+from halo_forge.tasks.project.command import commands_of
+from halo_forge.types import Problem
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.registry import shell_tools, usual_tools
 from halo_forge.verifiers.tools.installed import version_line
 from halo_forge.verifiers.tools.shell import command_names, is_users_own
 
 _VERSION = re.compile(r".*\d\.\d.*")
+
+
+def naming_commands(context: JudgeContext, problem: Problem) -> str:
+    """The commands of a problem, whose programs the sandbox shows. A server's clients must not choose what it shows."""
+    if context.serves_clients:
+        return ""
+    if problem.project is not None:
+        return commands_of(problem.project)
+    return "" if problem.custom is None else problem.custom.command
 
 
 def versions_used(context: JudgeContext, commands: str) -> dict[str, str]:

@@ -92,7 +92,7 @@ class NodeJudge:
         cancel = ThreadCancel()
         local_judge = open_judge(job.config, cancel)
         self._verifier = local_judge.verifier
-        tools = dict(self._verifier.prepare(job.languages))
+        tools = {**self._verifier.prepare(job.languages), **local_judge.tasks.tool_versions(problems.values())}
         for dependency in local_judge.tasks.dependencies(list(problems.values())):
             dependency.prepare()
             tools |= store.versions([dependency])

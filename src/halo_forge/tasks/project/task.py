@@ -10,7 +10,7 @@ from halo_forge.answers.code_blocks import whole_files
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import Refusal
 from halo_forge.sandbox.workspace import Workspace
-from halo_forge.tasks.base import Kind, NeedsSetUp, Normalise, SetUp, TaskContext
+from halo_forge.tasks.base import Kind, NeedsSetUp, Normalise, TaskContext
 from halo_forge.tasks.dependencies import packages_of
 from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency
@@ -19,10 +19,9 @@ from halo_forge.tasks.patches import PatchRules, collect_patch
 from halo_forge.tasks.project.applying import files_of
 from halo_forge.tasks.project.command import tree_archive
 from halo_forge.tasks.project.verifier import ProjectVerifier, project_limits, project_of
-from halo_forge.tasks.used_tools import versions_used
+from halo_forge.tasks.used_tools import naming_commands
 from halo_forge.tasks.workspaces import CommandEnvironment, open_tree, with_tools
 from halo_forge.types import Answer, Problem, Sample, Verdict
-from halo_forge.types.events import Listener
 from halo_forge.types.project import Project, Tree, matches
 from halo_forge.verifiers.frameworks.messages import blames_the_code, ran_no_test
 
@@ -84,16 +83,12 @@ class ProjectTask(NeedsSetUp):
             if all(package.installed_version() for package in packages):
                 yield from self._verifier.dependencies(problem)
 
-    def set_up(self, problems: Sequence[Problem], listener: Listener, *, builds: bool, dry_run: bool) -> SetUp:
-        commands = dict.fromkeys(self._verifier.naming_commands(project_of(problem)) for problem in problems)
-        return SetUp(versions=versions_used(self._context, "\n".join(commands)) if builds else {})
-
     def _environment(self, problem: Problem) -> CommandEnvironment:
         project, python = project_of(problem), self._context.interpreter
         dependencies = self._verifier.dependencies(problem)
         if project.dependencies.setup and not all(map(project.is_visible, project.dependencies.setup_files)):
             dependencies = dependencies[:-1]  # drop the setup, whose output may include the hidden tests
-        commands = self._verifier.naming_commands(project)
+        commands = naming_commands(self._context, problem)
         environment = replace(with_tools(python, dependencies, commands), linking=link_npm_packages(project))
         if python.packages is None:  # this Python has only the standard library
             return environment

@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path, PurePosixPath
 
 from halo_forge._util.cache import cache_path, cached_directory
@@ -29,9 +29,10 @@ from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError
 from halo_forge.tasks.project import forgery, inline_tests, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch, files_of
-from halo_forge.tasks.project.command import TestRun, commands_of, project_command
+from halo_forge.tasks.project.command import TestRun, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
 from halo_forge.tasks.project.setup import setup_of
+from halo_forge.tasks.used_tools import naming_commands, versions_used
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import MAX_DETAIL_CHARS, JudgeContext, VerdictBuilder, failure, shorten
@@ -78,6 +79,7 @@ class ProjectVerifier:
         self._context = context
         self._versions = versions
         self._python = context.interpreter
+        self._tool_versions = cache(partial(versions_used, context))
         self._locks = defaultdict[str, threading.Lock](threading.Lock)
         self._reference_baselines: dict[str, _Baseline | str] = {}  # a string says why the reference fails
         self._untouched_baselines: dict[str, _Baseline] = {}
@@ -180,7 +182,7 @@ class ProjectVerifier:
         if project.dependencies.setup is None:
             return packages
         versions = self._versions.get(problem.language, {})
-        run = partial(self._run_with_tools, project, dependencies=packages)
+        run = partial(self._run_with_tools, problem, dependencies=packages)
         tree = files_of(project, project.dependencies.setup_files)
         return [*packages, setup_of(project.dependencies.setup, tree, problem.language, packages, versions, run)]
 
@@ -188,7 +190,8 @@ class ProjectVerifier:
         """The cache key for the reference solution's result: everything that this result depends on."""
         with convert_errors(DependencyError, to=JudgeError):
             dependency_versions = store.versions(self.dependencies(problem))
-        versions = {**self._versions.get(problem.language, {}), **dependency_versions}
+        tool_versions = self._tool_versions(naming_commands(self._context, problem))
+        versions = {**self._versions.get(problem.language, {}), **dependency_versions, **tool_versions}
         python = self._python
         machine = (__version__, JUDGE_REVISION, self._context.sandbox.tier, versions, python.version, python.packages)
         content = (problem.hash, project_of(problem).reference, self._limits(problem), machine, _BASELINE_FILE)
@@ -270,14 +273,10 @@ class ProjectVerifier:
             project, changed = patched.apply_to(project, changed)
         changed = inline_tests.with_given_tests(project_of(problem), changed)
         command = project_command(_with_corrected_runner(_with_node_modules(project)), changed, self._limits(problem))
-        return TestRun.of(self._run_with_tools(project_of(problem), command, dependencies))
+        return TestRun.of(self._run_with_tools(problem, command, dependencies))
 
-    def naming_commands(self, project: Project) -> str:
-        """The commands whose programs the sandbox shows. A server's clients must not choose what it shows."""
-        return "" if self._context.serves_clients else commands_of(project)
-
-    def _run_with_tools(self, project: Project, command: Command, dependencies: Sequence[Dependency]) -> Execution:
-        tools = shell_tools(self._python, self.naming_commands(project))
+    def _run_with_tools(self, problem: Problem, command: Command, dependencies: Sequence[Dependency]) -> Execution:
+        tools = shell_tools(self._python, naming_commands(self._context, problem))
         read_only = (*self._python.read_only, *tools.read_only, *([store.root()] if dependencies else []))
         env = {**tools.env, **store.environment(dependencies)}
 
