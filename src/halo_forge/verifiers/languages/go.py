@@ -10,12 +10,13 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
-from halo_forge._util.scripts import source_file
-from halo_forge.answers.declarations import is_main, remove_declarations
+from halo_forge._util.scripts import shell_script, source_file
+from halo_forge.answers.declarations import declarations, is_main, remove_declarations
 from halo_forge.answers.lexer import GO as LEXER
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, rename_duplicates, split_tests
+from halo_forge.verifiers.joining.go_packages import package_name, standard_package
 from halo_forge.verifiers.joining.libraries import testify
 from halo_forge.verifiers.joining.shared_types import without_shared_types
 from halo_forge.verifiers.shortcuts.direct_go import DirectGo
@@ -26,56 +27,6 @@ from halo_forge.verifiers.tools.observing import Launch
 from halo_forge.verifiers.tools.parts import Parts
 
 _SOLUTION, _TESTS = "solution_test.go", "tests_test.go"
-# The packages of the standard library that programs commonly use. If two share a name, the first one is imported.
-_PACKAGES = (
-    "bufio",
-    "bytes",
-    "cmp",
-    "container/heap",
-    "container/list",
-    "container/ring",
-    "context",
-    "crypto/md5",
-    "crypto/sha256",
-    "encoding/binary",
-    "encoding/hex",
-    "encoding/json",
-    "errors",
-    "flag",
-    "fmt",
-    "io",
-    "io/ioutil",
-    "log",
-    "maps",
-    "math",
-    "math/big",
-    "math/bits",
-    "math/cmplx",
-    "math/rand",
-    "net",
-    "net/http",
-    "net/http/httptest",
-    "os",
-    "os/exec",
-    "os/signal",
-    "path/filepath",
-    "reflect",
-    "regexp",
-    "runtime",
-    "slices",
-    "sort",
-    "strconv",
-    "strings",
-    "sync",
-    "sync/atomic",
-    "testing",
-    "text/tabwriter",
-    "text/template",
-    "time",
-    "unicode",
-    "unicode/utf8",
-    "unsafe",
-)
 _PACKAGE = re.compile(r"^[ \t]*package[ \t]+(\w+)[ \t;]*$", re.M)
 # An import declaration, with one package or a list in brackets
 _IMPORTS = re.compile(r'^[ \t]*import\s*(?:\(([^)]*)\)|((?:[\w.]+[ \t]+)?"[^"\n]+"))[ \t]*;?', re.M)
@@ -85,7 +36,7 @@ _MAIN = re.compile(r"\bfunc\s+main\s*\(\s*\)\s*\{")
 _EXIT = re.compile(r"\bos\.Exit\b")
 # The head of a test, a benchmark, a fuzz target or an example
 _TEST_HEAD = re.compile(r"\s*func\s+(?:(?:Test|Benchmark|Fuzz)\w*\s*\([^)]*\btesting\.[TBMF]\b|Example\w*\s*\(\s*\))")
-_SELECTOR = re.compile(r"(?<![\w.)\]])(\w+)\s*\.\s*[A-Z]")  # "strings" in strings.Split
+_SELECTOR = re.compile(r"(?<![\w.)\]])(\w+)\s*\.\s*(?=([A-Z]\w*))")  # "strings" and "Split" in strings.Split
 
 
 def _with_main(source: str) -> str:
@@ -114,11 +65,16 @@ def join(parts: ProgramParts) -> Program:
     if not parts.is_completion:
         unused = [spec for spec in own_specs if spec not in given_specs and _local_package_name(spec) not in used]
     # Missing imports are added, except to a complete answer that has imports of its own.
-    addable = () if own_specs and not parts.is_completion else _PACKAGES
+    declared = {name for text in (answer, wrapped_tests) for item in declarations(text, LEXER) for name in item.names}
+    answer_specs = [*own_specs, *given_specs]
+    if parts.is_completion or not own_specs:
+        answer_specs += _standard_specs(answer, declared)
+    test_specs = [*given_specs, *_standard_specs(wrapped_tests, declared)]
+
     marker_imports = ('haloForgeOS "os"', 'haloForgeSyscall "syscall"', 'haloForgeTesting "testing"')  # for end.go
     files = {
-        _SOLUTION: package + _import_line([*own_specs, *given_specs], answer, always=unused, stdlib=addable) + answer,
-        _TESTS: package + _import_line(given_specs, wrapped_tests, marker_imports, _PACKAGES) + wrapped_tests,
+        _SOLUTION: package + _import_line(answer_specs, answer, always=unused) + answer,
+        _TESTS: package + _import_line(test_specs, wrapped_tests, always=marker_imports) + wrapped_tests,
     }
     names = SourceNames(_SOLUTION, other_sources=(_TESTS,))
     return Program(files[_SOLUTION], names, {_TESTS: files[_TESTS]} | testify(files, tests))
@@ -149,19 +105,28 @@ def _wrap_tests(tests: str, parts: ProgramParts) -> str:
     return tests + "\n" + source_file(__package__, "end.go", tests=count, marker=parts.marker, **names)
 
 
-def _import_line(specs: Iterable[str], body: str, always: Iterable[str], stdlib: Iterable[str]) -> str:
-    """The import declaration of a file: the `specs` and `stdlib` packages that it uses, and `always`."""
-    code, used = LEXER.mask_literals(body), _packages_used(body)
+def _import_line(specs: Iterable[str], body: str, always: Iterable[str]) -> str:
+    """The import declaration of a file: the `specs` that it uses, and `always`."""
+    used = _packages_used(body)
     by_name = {}
     for spec in reversed([*specs]):  # reversed, so that the first import of a name wins
         if (name := _local_package_name(spec)) in used:
             by_name[spec if name in ("_", ".") else name] = spec  # no two other imports of a file may share a name
-    for name in sorted(used):
-        path = next((path for path in stdlib if path.rpartition("/")[2] == name), None)
-        # A name that also occurs without a selector is a variable, because a variable has to be declared.
-        if path is not None and name not in by_name and not re.search(rf"(?<![\w.]){name}\b(?!\s*\.)", code):
-            by_name[name] = f'"{path}"'
     return f"import ({'; '.join([*by_name.values(), *always])}); "
+
+
+def _standard_specs(body: str, declared: set[str]) -> list[str]:
+    """The imports of the standard packages that a file uses. The `declared` names of both files are no packages."""
+    code = LEXER.mask_literals(body)
+    members: dict[str, set[str]] = {}
+    for name, member in _SELECTOR.findall(code):
+        members.setdefault(name, set()).add(member)
+
+    paths = {name: standard_package(name, members[name]) for name in sorted(members.keys() - declared)}
+    # A name that also occurs without a selector is a variable, because a variable has to be declared.
+    return [
+        f'"{path}"' for name, path in paths.items() if path and not re.search(rf"(?<![\w.]){name}\b(?!\s*\.)", code)
+    ]
 
 
 def _import_specs(text: str) -> list[str]:
@@ -170,12 +135,12 @@ def _import_specs(text: str) -> list[str]:
 
 def _local_package_name(spec: str) -> str:
     fields = spec.split()
-    return fields[0] if len(fields) > 1 else re.sub(r"/v\d+$", "", spec.strip('"')).rpartition("/")[2]
+    return fields[0] if len(fields) > 1 else package_name(spec.strip('"'))
 
 
 def _packages_used(text: str) -> set[str]:
     """The names that may refer to packages. Imports named ``_`` or ``.`` always count as used."""
-    return {*_SELECTOR.findall(LEXER.mask_literals(text)), "_", "."}
+    return {*(name for name, _ in _SELECTOR.findall(LEXER.mask_literals(text))), "_", "."}
 
 
 def _without_imports(text: str) -> str:
@@ -190,7 +155,8 @@ _LINK_CACHE = f'mkdir -p .cache; cp -rs "$0" {BUILD_CACHE}; date +%s >{_TRIMMED_
 # The cache starts with only the list of packages. `go_library` adds those that programs import.
 _LIST_PACKAGES = f'mkdir -p {BUILD_CACHE} && GOCACHE="$PWD/unused" "$0" list std >{BUILD_CACHE}{PACKAGE_LIST}'
 _BUILD = ("{go}", "build", "{flags}", "-o", "made/", "{source}")  # go build writes only programs to a directory
-_BUILD_TESTS = ("{go}", "test", "-c", "{flags}", "-o", "made/main", "{source}", "{other_sources}")
+_GO_TEST = ("/bin/sh", "-c", shell_script(__package__, "go_test.sh"), "{go}", "{source}")
+_BUILD_TESTS = (*_GO_TEST, "{flags}", "-o", "made/main", "{source}", "{other_sources}")
 
 
 def _goroot(go: Launch) -> Parts:
