@@ -143,6 +143,11 @@ def is_main(declaration: Declaration) -> bool:
     return declaration.key == "main" or declaration.key.startswith(("main(", "Main("))
 
 
+def is_instance_main(declaration: Declaration) -> bool:
+    """Whether it is a ``main`` of Java that is not static. Outside a class, that marks a compact source file."""
+    return is_main(declaration) and "static" not in declaration.head.split()
+
+
 def remove_declarations(text: str, lexer: Lexer, is_removed: Callable[[Declaration], bool]) -> str:
     """`text` without the declarations for which `is_removed` is true. Line numbers do not change."""
     for removed in reversed(list(filter(is_removed, declarations(text, lexer)))):

@@ -12,8 +12,10 @@ import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 
+from halo_forge.answers.declarations import declarations, is_instance_main
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.top_level import Kind, Part, TopLevel
+from halo_forge.answers.lexer import JAVA
 from halo_forge.types.languages import Language
 
 _LOCAL_INCLUDE = re.compile(r'^[ \t]*+#[ \t]*+include[ \t]*+"(?:[^"\n]*/)?([^"/\n]+)".*\n?', re.M)
@@ -152,7 +154,8 @@ def _link_java(parts: Sequence[Part], _own_files: Collection[str]) -> str:
     own_packages = set(_PACKAGE.findall(_text(imports)))
     lines = [line[0] for part in imports for line in re.finditer(r"\bimport [^;]++;", part.code.masked)]
     kept = [line for line in dict.fromkeys(lines) if line.split()[-1].rpartition(".")[0] not in own_packages]
-    body = _PUBLIC.sub("", _with_methods_in_class(others))
+    is_compact_file = any(map(is_instance_main, declarations(_text(others), JAVA)))  # its methods need no class
+    body = _PUBLIC.sub("", _text(others) if is_compact_file else _with_methods_in_class(others))
 
     # Nothing can be imported from the default package, so the calls of such methods name their class.
     for static in filter(None, map(_STATIC_IMPORT.fullmatch, list(kept))):

@@ -227,6 +227,7 @@ PSEUDO_CODE = {
 READS = re.compile(
     r"(?i:stdin)(?![ \t]*=[^=])|\b(?:raw_|file)?input\b(?![ \t]*=[^=])|\b(?:open|read\w{0,20})\([ \t]*0|\bw?cin\b"
     r"|(?i:scan[fl(])|\b(?:getchar|gets\b|(?i:readline))|\b(?:System|FileDescriptor)\.in\b|\bConsole\.(?:In|Read|Open)"
+    r"|\bIO\.read"
 )
 # sys.stdin = StringIO(…), System.setIn(…)
 REPLACES_INPUT = re.compile(r"\b(?:sys\.stdin|builtins\.input)[ \t]*=[ \t]*(?:(?:io\.)?StringIO|lambda)|\.setIn\(")

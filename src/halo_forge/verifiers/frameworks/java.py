@@ -14,7 +14,8 @@ from halo_forge.answers.lexer import JAVA as LEXER
 from halo_forge.verifiers.frameworks.base import Prebuild, TestFramework
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.classes import answer_alone
-from halo_forge.verifiers.languages.java import JVM, SYNTAX, names_of
+from halo_forge.verifiers.joining.compact_java import with_ordinary_answer
+from halo_forge.verifiers.languages.java import JVM, SYNTAX, call_of_main, names_of
 from halo_forge.verifiers.toolchain import CompiledLanguage, literal
 
 _JARS = (  # Java ignores those that are not installed
@@ -29,9 +30,7 @@ _IMPORT = re.compile(r"^([ \t]*import\s+(?:static\s+)?)((?:[a-z_]\w*\.)+)(?=([A-
 _LIBRARY = re.compile(r"(?:javax?|junit|org|io|net|lombok|com\.(?:google|fasterxml|sun))\.")
 _PLATFORM = re.compile(r"(?:javax?|junit|org\.(?:junit|hamcrest|assertj|opentest4j))\.")
 _TEST = re.compile(r"@(?:\w+\.)*(?:\w*Test|TestFactory|RunWith)\b|\bextends\s+(?:\w+\.)*TestCase\b")
-_MAIN_AS_TEST = (
-    "\nclass HaloForgeMain {{ @org.junit.jupiter.api.Test void main() throws Throwable {{ {}.main(new String[0]); }} }}"
-)
+_MAIN_AS_TEST = "\nclass HaloForgeMain {{ @org.junit.jupiter.api.Test void main() throws Throwable {{ {}; }} }}"
 
 
 def _join(parts: ProgramParts) -> Program:
@@ -46,9 +45,10 @@ def _join(parts: ProgramParts) -> Program:
         return match[0] if is_library else f"{start}{package}."
 
     tests = _IMPORT.sub(into_package, _PACKAGE.sub("", parts.tests))
-    if not _TEST.search(LEXER.mask_literals(tests)) and LEXER.find_function(tests, SYNTAX.main):
-        tests += _MAIN_AS_TEST.format(names_of(tests).main)  # it uses only JUnit's assertions
-    answer = _PACKAGE.sub("", answer_alone(parts, SYNTAX))
+    if not _TEST.search(LEXER.mask_literals(tests)) and (main := LEXER.find_function(tests, SYNTAX.main)):
+        start, brace, _ = main  # it uses only JUnit's assertions
+        tests += _MAIN_AS_TEST.format(call_of_main(f"{names_of(tests).main}.main", tests[start:brace]))
+    answer = _PACKAGE.sub("", answer_alone(with_ordinary_answer(parts), SYNTAX))
 
     classes = (name for item in declarations(tests, LEXER) if "{" in item.text for name in item.names)
     launcher = source_file(

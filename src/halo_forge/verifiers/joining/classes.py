@@ -162,7 +162,10 @@ def _split_at_class_end(tests: str, lexer: Lexer) -> tuple[str, str]:
 
 
 def _end_of_class(text: str, definition: re.Pattern[str] | None, lexer: Lexer) -> int | None:
-    """The end of the outermost class that contains the `definition`, or else of the last class."""
+    """The end of the outermost class that contains the `definition`, or else of the last class.
+
+    ``None`` if there is no class, or if the definition stands beside the classes.
+    """
     code = lexer.mask_literals(text)
     opening: Brace | None = None  # of the outermost class that is open
     end = None
@@ -175,7 +178,11 @@ def _end_of_class(text: str, definition: re.Pattern[str] | None, lexer: Lexer) -
             if definition is not None and definition.search(text, opening.offset, end):
                 return end
             opening = None
-    return end
+
+    found = None if definition is None else definition.search(code)
+    if found is None or _match_block_header(_TYPE_HEADER, code, found.end() - 1):  # a record looks like a function
+        return end
+    return end if lexer.depth(code[: found.start()]) > 0 else None
 
 
 def _match_block_header(pattern: re.Pattern[str], code: str, offset: int) -> re.Match[str] | None:

@@ -16,7 +16,7 @@ class HaloForgeEnd {
     }
     public static void main(String[] args) throws Throwable {
         $begin
-        $main(args);
+        $call;
         new java.io.FileOutputStream(java.io.FileDescriptor.out).write("$marker\n".getBytes());
     }
 }

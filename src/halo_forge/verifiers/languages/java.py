@@ -10,7 +10,7 @@ from dataclasses import replace
 from halo_forge._util.scripts import source_file
 from halo_forge.answers.lexer import JAVA as LEXER
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, compact_java
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
 from halo_forge.verifiers.joining.libraries import javatuples
 from halo_forge.verifiers.shortcuts import resident_javac
@@ -29,8 +29,7 @@ _TOKEN = re.compile(
 
 def _in_class(source: str) -> str:
     """Java needs no ``main`` to compile, but a method needs a class."""
-    start = max((found.end() for found in re.finditer(r"(?m)^(?:import|package) .*;", source)), default=0)
-    return f"{source[:start]} public class Main {{ {source[start:]}\n}}\n"
+    return compact_java.with_class_opened(source, "public class Main") + "\n}\n"
 
 
 def names_of(source: str) -> SourceNames:
@@ -93,10 +92,10 @@ SYNTAX = ClassSyntax(
 )
 # Removed everywhere, so that all classes are in the default package.
 _PACKAGE = re.compile(r"^[ \t]*package[ \t]+[\w.]+[ \t]*;", re.M)
+_MODIFIERS = r"(?:(?:final|abstract|sealed|non-sealed|strictfp)\s+)*"  # of a top-level type
 # The "public" of a top-level class. It is removed from the tests, because a file can have only one public class.
-_PUBLIC = re.compile(r"^public\s+(?=(?:(?:final|abstract|strictfp)\s+)*(?:class|interface|enum|record)\b)", re.M)
-# "final class Main"
-_TEST_CLASS = re.compile(r"^(?:(?:final|abstract|strictfp)\s+)*(?:class|enum|record)\s+(\w+)", re.M)
+_PUBLIC = re.compile(rf"^public\s+(?={_MODIFIERS}(?:class|interface|enum|record)\b)", re.M)
+_TEST_CLASS = re.compile(rf"^{_MODIFIERS}(?:class|enum|record)\s+(\w+)", re.M)  # "final class Main"
 _EXIT = re.compile(r"(?<![\w.])System\.exit\b")
 
 
@@ -104,15 +103,30 @@ def _join_with_tests(parts: ProgramParts) -> Program:
     exit_class = parts.secret_name("HaloForgeExit")
     parts = parts.with_own_exit(LEXER, _EXIT, f"{exit_class}.exit")
     prompt, answer, tests = (_PACKAGE.sub("", text, count=1) for text in (parts.prompt, parts.answer, parts.tests))
-    tests = _PUBLIC.sub("", tests)
-    source, main, _ = join_classes(replace(parts, prompt=prompt, answer=answer, tests=tests), SYNTAX)
+    parts = compact_java.with_ordinary_answer(
+        replace(parts, prompt=prompt, answer=answer, tests=_PUBLIC.sub("", tests))
+    )
+    test_classes = _TEST_CLASS.findall(parts.tests)
+    if compact_java.has_compact_tests(parts):
+        parts, test_classes = compact_java.with_tests_in_class(parts), [compact_java.TEST_CLASS]
+    source, main, header = join_classes(parts, SYNTAX)
+
     begin = ""  # the statements that initialise the test classes
-    for name in _TEST_CLASS.findall(tests):
+    for name in test_classes:
         secret = parts.secret_name(name)  # the class was renamed if the answer has a class of the same name
         current_name = secret if f"class {secret}" in source else name
         begin += f" begin({current_name}.class);"
-    end = source_file(__package__, "End.java", begin=begin.strip(), main=main, exit=exit_class, marker=parts.marker)
+    call = call_of_main(main, header)
+    end = source_file(__package__, "End.java", begin=begin.strip(), call=call, exit=exit_class, marker=parts.marker)
     return Program(f"{source}\n{end}", SourceNames(names_of(source).source, main="HaloForgeEnd"), javatuples(source))
+
+
+def call_of_main(qualified_name: str, header: str) -> str:
+    """The call of a ``main`` with this header. Since Java 25, it needs to be neither static nor have a parameter."""
+    owner, _, method = qualified_name.rpartition(".")
+    receiver = owner if "static" in header.split() else f"new {owner}()"
+    arguments = "" if re.search(r"\(\s*\)", header) else "new String[0]"
+    return f"{receiver}.{method}({arguments})"
 
 
 JAVA = CompiledLanguage(
