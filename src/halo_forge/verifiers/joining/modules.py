@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from halo_forge.answers.declarations import declarations
+from halo_forge.answers.declarations import Declaration, declarations, identifiers, remove_declarations
 from halo_forge.answers.lexer import JAVASCRIPT as LEXER
 from halo_forge.verifiers.joining import ProgramParts
 
@@ -26,6 +26,8 @@ _NAMED_DEFAULT = re.compile(
 )
 _EXPORT_LIST = re.compile(r"^export\s*\{([^}]*)\}", re.M)
 _VALUE = re.compile(r"\s*(?:(?:export|abstract|async)\s+)*(?:function|class|const|let|var|enum)\b")
+_IMPORT_META = re.compile(r"\bimport\.meta\b")
+_VARIABLE_OR_IF = re.compile(r"\s*(?:const|let|var|if)\b(?!.*(?:=>|\bfunction\b))")
 # Tests need not fit the answer's types, so these are hidden, unless the tests cannot compile without them.
 _NEEDS_TYPES = re.compile(r"(?<!\bMap)(?<!\bSet)(?<!\bPromise)(?<!\bfn)\b<[^\n]{1,200}?>\(|@ts-expect-error")
 # Both are also valid JavaScript. In the second, only names that are not values, such as interfaces, have the type any.
@@ -70,6 +72,23 @@ def link_modules(answer: str, tests: str, parts: ProgramParts) -> tuple[str, str
         return (match["start"] or "") + value + (match["member"] or "") if match["path"] in paths else match[0]
 
     return answer, _REQUIRE.sub(from_require, _IMPORT.sub(from_import, tests))
+
+
+def without_main_guard(answer: str) -> str:
+    """The answer without the statements with which an ES module asks whether it is the program.
+
+    Under tests it is not, and ``import.meta`` is a syntax error in the script that they share.
+    """
+    derived: set[str] = set()  # const isMain = import.meta.url === …
+
+    def is_guard(item: Declaration) -> bool:
+        asks = _IMPORT_META.search(item.head) or not derived.isdisjoint(identifiers(item.head, LEXER))
+        if not (asks and _VARIABLE_OR_IF.match(item.head.lstrip())):
+            return False
+        derived.update(item.names - {"require"})  # the script has the one that createRequire would make
+        return True
+
+    return remove_declarations(answer, LEXER, is_guard) if _IMPORT_META.search(answer) else answer
 
 
 def _without_exports(answer: str, default: str) -> tuple[str, dict[str, str]]:

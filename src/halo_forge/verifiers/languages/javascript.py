@@ -14,7 +14,7 @@ from halo_forge.answers.lexer import JAVASCRIPT as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.examples import without_examples
-from halo_forge.verifiers.joining.modules import link_modules
+from halo_forge.verifiers.joining.modules import link_modules, without_main_guard
 from halo_forge.verifiers.toolchain import CompiledLanguage, literal
 from halo_forge.verifiers.tools.installed import Tool
 
@@ -64,7 +64,7 @@ def answer_and_tests(parts: ProgramParts) -> tuple[str, str]:
     """The two parts of a script. If the tests import the answer, they get the script's own ``module.exports``."""
     parts = parts.normalized(LEXER)
     _, tests = split_tests(parts.tests)
-    answer = parts.complete_answer(LEXER)
+    answer = without_main_guard(parts.complete_answer(LEXER))
     if not re.search(r"\b(?:describe|it|test)\b", parts.entry_point or ""):
         answer = remove_declarations(answer, LEXER, lambda item: _OWN_TEST.match(item.head) is not None)
 

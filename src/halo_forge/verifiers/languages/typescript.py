@@ -1,4 +1,8 @@
-"""Compiling TypeScript with tsc and running it with node. A type error is a compile error."""
+"""Compiling TypeScript with tsc and running it with node. A type error is a compile error.
+
+tsc knows the newest standard library, so node alone decides which functions exist. The target is older, because tsc
+then translates syntax that node may lack, such as decorators and ``using``.
+"""
 
 import re
 from dataclasses import replace
@@ -7,7 +11,7 @@ from halo_forge.answers.lexer import JAVASCRIPT
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts
 from halo_forge.verifiers.languages.javascript import FAILED_ASSERTION, NODE, NODE_RUN, join_script, run_tests
-from halo_forge.verifiers.toolchain import CompiledLanguage
+from halo_forge.verifiers.toolchain import CompiledLanguage, with_flag_replaced
 from halo_forge.verifiers.tools.installed import Tool
 
 # Tests written for a compiler without node's types declare `require` themselves. The declaration is removed, because
@@ -16,6 +20,11 @@ _REQUIRE = re.compile(r"^[ \t]*declare\s+(?:var|const|let|function)\s+require\b[
 _TYPE_ERROR = re.compile(r"\berror TS2\d{3}:")
 _BEYOND_TYPES = re.compile(r"\berror TS230[47]:")  # a missing name or module
 _STRICT = ("--strictNullChecks", "--noImplicitAny")  # the parts of --strict that also infer more precise types
+_TARGET, _MODULE = "es2022", "commonjs"
+# tsc can't translate a regular expression, so it names the target that its flags or groups need.
+_NEEDS_TARGET = re.compile(r"\berror TS\d+: .* when targeting '(es20\d\d)' or later", re.I)
+_NEEDS_ES_MODULE = re.compile(r"\berror TS(?:1343|1378|1432|2854):")  # import.meta, or an await at the top level
+_BAD_DECORATOR = re.compile(r"\berror TS(?:1206|1238|1240|1241):")  # its place or its signature is not the standard's
 
 
 def _join_with_tests(parts: ProgramParts) -> Program:
@@ -24,8 +33,18 @@ def _join_with_tests(parts: ProgramParts) -> Program:
 
 
 def _second_try(flags: tuple[str, ...], problem: Problem, errors: str) -> tuple[str, ...]:
-    """Only with strict null checks does ``if (result.ok)`` narrow a union in both branches."""
-    may_help = _TYPE_ERROR.search(errors) and not _BEYOND_TYPES.search(errors) and not problem.has_fixed_standard
+    """The flags of another common tsconfig.json, if the errors show that the source was written for it."""
+    if targets := _NEEDS_TARGET.findall(errors):
+        return with_flag_replaced(flags, flags[flags.index("--target") + 1], max(targets).lower())
+    if problem.has_fixed_standard:
+        return flags
+    if _NEEDS_ES_MODULE.search(errors):
+        return with_flag_replaced(flags, _MODULE, "esnext")
+    if _BAD_DECORATOR.search(errors) and "--experimentalDecorators" not in flags:
+        return (*flags, "--experimentalDecorators")
+
+    # Only with strict null checks does `if (result.ok)` narrow a union in both branches.
+    may_help = _TYPE_ERROR.search(errors) and not _BEYOND_TYPES.search(errors)
     return (*flags, *_STRICT) if may_help and _STRICT[0] not in flags else flags
 
 
@@ -51,7 +70,10 @@ TSC = CompiledLanguage(
         "{flags}",
         "{source}",
     ),
-    flags=("--target", "es2022", "--module", "commonjs", "--strict", "false", "--esModuleInterop", "--skipLibCheck"),
+    flags=(
+        *("--target", _TARGET, "--lib", "esnext,dom,dom.iterable", "--module", _MODULE),
+        *("--strict", "false", "--esModuleInterop", "--skipLibCheck"),
+    ),
     second_try=_second_try,
     keeps_first_errors=True,
     product="made/main.js",
