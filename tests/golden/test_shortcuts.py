@@ -13,6 +13,7 @@ from halo_forge.verifiers.compiled import CompiledVerifier
 from halo_forge.verifiers.toolchain import Toolchain
 from support.disturbing import descendant
 from support.judging import Judges
+from support.machine import require_versions
 
 GO = Problem("p", "", Language.GO, cases=(Case("", "1"),))
 JAVA = Problem("p", "", Language.JAVA, cases=(Case("", "1"),))
@@ -58,6 +59,7 @@ CASES = {
     "java-own-class": (java("ResidentJavac x;"), "compile_error", QUICK),
     "java-no-class": ((JAVA, "import java.util.*;"), None, USUAL),
 }
+NEEDS = {"go-default-settings": "go 1.21"}
 
 
 def verdict_on(judges: Judges, problem: Problem, source: str) -> Verdict:
@@ -67,6 +69,7 @@ def verdict_on(judges: Judges, problem: Problem, source: str) -> Verdict:
 @pytest.mark.parametrize("name", CASES)
 def test_a_shortcut_changes_nothing(name: str, judges: Judges, monkeypatch: pytest.MonkeyPatch) -> None:
     (problem, source), outcome, is_quick = CASES[name]
+    require_versions(NEEDS.get(name, ""))
     judges.verifier(problem.language, Limits())
     usual_compiles: list[Command] = []
     compile_normally = CompiledVerifier._compile_normally
