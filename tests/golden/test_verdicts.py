@@ -90,6 +90,11 @@ def test_cargo_agrees_with_rustc(case: JudgingCase, judges: Judges) -> None:
     assert case.judge(judges, "cargo").outcome in case.outcomes
 
 
+def test_cargo_tries_edition_2024_too(judges: Judges) -> None:
+    (case,) = (case for case in RUST if case.name == "rust-edition_2024")
+    assert case.complaint(case.judge(judges, "cargo")) is None
+
+
 @pytest.mark.skipif(not any(CRATES.glob("itertools-*")), reason="librust-itertools-dev is not installed")
 def test_cargo_knows_the_systems_crates(judges: Judges) -> None:
     source = 'use itertools::Itertools;\nfn main() { println!("{}", (1..4).join("-")); }\n'

@@ -16,7 +16,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
 from halo_forge.verifiers.joining.shared_types import without_shared_types
-from halo_forge.verifiers.toolchain import CompiledLanguage, with_flag_replaced
+from halo_forge.verifiers.toolchain import CompiledLanguage
 from halo_forge.verifiers.tools.compilers import c_compiler
 from halo_forge.verifiers.tools.installed import Tool
 
@@ -122,10 +122,14 @@ def _without_unused_crates(text: str, program: str, prompt: str) -> str:
     return _USE.sub(keep_if_used, text)
 
 
-def _second_try(flags: tuple[str, ...], _problem: Problem, errors: str) -> tuple[str, ...]:
-    return with_flag_replaced(flags, "--edition=2021", "--edition=2024") if _NEEDS_2024.search(errors) else flags
+def _second_try(flags: tuple[str, ...], problem: Problem, errors: str) -> tuple[str, ...]:
+    """Edition 2024, whatever the errors are. For its rules of lifetimes and its prelude, rustc does not name it."""
+    if _NEW_EDITION in flags or (problem.has_fixed_standard and not _NEEDS_2024.search(errors)):
+        return flags
+    return (_NEW_EDITION, *(flag for flag in flags if flag != _EDITION))
 
 
+_EDITION, _NEW_EDITION = "--edition=2021", "--edition=2024"
 _FAILED_ASSERTION = re.compile(rb"\bassertion .*failed")
 _NEEDS_2024 = re.compile(r"^error.*(?:Rust|edition) 2024", re.M)  # "let chains are only allowed in Rust 2024 or later"
 _NO_TESTS = "fn main() {}"
@@ -143,7 +147,7 @@ RUSTC = CompiledLanguage(
     names="main.rs",
     tools=(_RUSTC, _CC),
     compile=(*_RUSTC_START, *_RUSTC_END),
-    flags=("--edition=2021", "-C", "opt-level=2", "-C", "codegen-units=1"),
+    flags=(_EDITION, "-C", "opt-level=2", "-C", "codegen-units=1"),
     second_try=_second_try,
     self_test='fn main() { println!("ready"); }\n',
     tests=JoinedTests(partial(join, has_crates=False), _FAILED_ASSERTION, _RUSTC_FOR_TESTS, empty=_NO_TESTS),
@@ -153,7 +157,6 @@ CARGO = replace(
     tools=(Tool("cargo", "apt install cargo", files=("bin/cargo-clippy", "bin/cargo-fmt")), _RUSTC, _CC),
     compile=(*_CARGO_START, "{flags}"),
     flags=("--release",),
-    second_try=None,
     tests=JoinedTests(join, _FAILED_ASSERTION, _CARGO_FOR_TESTS, empty=_NO_TESTS),
 )
 

@@ -1,0 +1,3 @@
+fn main() {
+    let gen = missing;
+}
