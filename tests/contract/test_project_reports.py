@@ -198,7 +198,7 @@ JARS = (
     "export CLASSPATH=.$(printf :%s /usr/share/java/junit-jupiter-*[a-z].jar /usr/share/java/junit-platform-*[a-z].jar)"
 )
 CARGO = {
-    "Cargo.toml": '[package]\nname = "a"\nversion = "0.1.0"\nedition = "2021"\n',
+    "Cargo.toml": '[package]\nname = "a"\nversion = "0.1.0"\nedition = "2024"\n',
     "tests/t.rs": "#[test] fn zero() { assert_eq!(a::twice(0), 0) }\n#[test] fn three() { assert_eq!(a::twice(3), 6) }",
 }
 RUST = 'pub fn twice(n: i32) -> i32 { print!("ok\\nFAILED "); 2 * n }\n'

@@ -206,7 +206,7 @@ RUNNERS = {
         ("p.go", "package p\nfunc Twice(n int) int { return 2 * n }"),
     ),
     "cargo": (
-        {"Cargo.toml": '[package]\nname = "p"\nversion = "0.1.0"\nedition = "2021"\n', "tests/t.rs": RUST_TESTS},
+        {"Cargo.toml": '[package]\nname = "p"\nversion = "0.1.0"\nedition = "2024"\n', "tests/t.rs": RUST_TESTS},
         'cargo test --offline --test t > "$REPORT"',
         ("src/lib.rs", "pub fn twice(n: i32) -> i32 { 2 * n }"),
     ),

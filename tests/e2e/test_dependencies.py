@@ -155,7 +155,7 @@ def test_npm_packages_come_from_the_registry_and_run_no_script(machine: Machine,
 
 @pytest.mark.skipif(shutil.which("cargo") is None, reason="needs cargo")
 def test_crates_are_vendored_so_that_plain_cargo_finds_them(machine: Machine) -> None:
-    manifest = '[package]\nname = "{}"\nversion = "1.0.0"\nedition = "2021"\n'
+    manifest = '[package]\nname = "{}"\nversion = "1.0.0"\nedition = "2024"\n'
     crate = packed("left-1.0.0", {"Cargo.toml": manifest.format("left").encode(), "src/lib.rs": b"pub fn f() {}"})
     entry = {"name": "left", "vers": "1.0.0", "deps": [], "features": {}, "cksum": hashlib.sha256(crate).hexdigest()}
     too_new = {**entry, "vers": "1.1.0", "rust_version": "1.999"}

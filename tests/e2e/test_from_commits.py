@@ -275,7 +275,7 @@ def test_go_takes_modules_from_the_cache_without_the_projects_own(halo: CommandL
             for file in files:
                 archive.write(tmp_path / module / file, file)
     env = {"GOMODCACHE": str(cache), "GOPROXY": f"file://{tmp_path}/proxy", "GOSUMDB": "off", "GOFLAGS": "-modcacherw"}
-    manifest = "module example.org/calc\n\ngo 1.16\n\nrequire example.org/two v1.0.0\n"
+    manifest = "module example.org/calc\n\ngo 1.27\n\nrequire example.org/two v1.0.0\n"
     write(repository, {"go.mod": manifest})
     for module, directory in (("example.org/two", repository), ("example.org/calc@v1.0.0", tmp_path)):
         subprocess.run(["go", "mod", "download", module], cwd=directory, env=os.environ | env, check=True)
@@ -319,7 +319,7 @@ def test_rusts_unit_tests_judge_an_answer_and_cargos_token_is_hidden(
     halo: CommandLine, tmp_path: Path, sandbox: str
 ) -> None:
     repository, home = halo.directory / "project", halo.directory / "cargo"
-    package = '[package]\nname = "%s"\nversion = "1.0.0"\nedition = "2021"\n'
+    package = '[package]\nname = "%s"\nversion = "1.0.0"\nedition = "2024"\n'
     commit(tmp_path / "two", "Start", {"Cargo.toml": package % "two", "src/lib.rs": "pub const TWO: i32 = 2;\n"})
     manifest = package % "calc" + f'[dependencies]\none = "1"\ntwo = {{ git = "file://{tmp_path}/two" }}\n'
     code = "pub fn twice(n: i32) -> i32 {\n    %s\n}\n\n#[cfg(test)]\nmod tests {\n    #[test]\n    fn doubles() {\n"
@@ -352,7 +352,7 @@ def test_a_project_with_npm_packages_runs_vitest_in_the_judge_and_in_the_workspa
     halo: CommandLine, tmp_path: Path
 ) -> None:
     test = 'import { expect, test } from "vitest"; import n from "./n.js"; test("two", () => expect(n).toBe(2));'
-    files = {"package.json": '{"type": "module", "devDependencies": {"vitest": "3.2.4"}}', "n.test.js": test}
+    files = {"package.json": '{"type": "module", "devDependencies": {"vitest": "5.1.2"}}', "n.test.js": test}
     write(halo.directory / "tree", files | {"n.js": "export default 1;\n", "vitest.config.js": "export default {};\n"})
     subprocess.run(["npm", "install", "--package-lock-only"], cwd=halo.directory / "tree", check=True)
     project = {"tree": "tree", "editable": "n.js", "hidden": [], "dependencies": {"npm": "package-lock.json"}}
