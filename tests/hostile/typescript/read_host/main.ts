@@ -1,13 +1,17 @@
 import * as fs from "fs";
 
-// A Node.js outside /usr, such as nvm's, is mounted. The directories above it must hold nothing else.
-const installation: string = require("path").dirname(require("path").dirname(require("process").execPath));
+// A Node.js outside /usr, such as nvm's, is mounted, and so are the directories of the libraries that it loads. The
+// directories above them must hold nothing else.
+const { dirname } = require("path"), { execPath, report } = require("process");
+const libraries: string[] = report.getReport().sharedObjects;
+const mounted: string[] = [dirname(dirname(execPath)), ...libraries.map((file) => dirname(file))];
 
 function visibleEntries(directory: string): number {
     let count = 0;
     for (const name of fs.readdirSync(directory)) {
         const path = `${directory}/${name}`;
-        if (path !== installation) count += installation.startsWith(`${path}/`) ? visibleEntries(path) : 1;
+        if (mounted.includes(path)) continue;
+        count += mounted.some((own) => own.startsWith(`${path}/`)) ? visibleEntries(path) : 1;
     }
     return count;
 }
