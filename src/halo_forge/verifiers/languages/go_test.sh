@@ -1,7 +1,7 @@
 # Builds the program that runs the tests. Arguments: GO ANSWER ARGUMENTS_OF_GO_TEST...
 #
 # go test also runs vet, which objects to more with each version, such as t.Errorf(message) since Go 1.24. An objection
-# to the problem's tests says nothing about the answer, so a failure that is not in the answer is tried again without vet.
+# to the tests says nothing about the answer, so a failure that is not in the answer is tried again without vet.
 go=$0 answer=$1
 shift
 
