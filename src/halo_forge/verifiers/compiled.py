@@ -211,8 +211,8 @@ class CompiledVerifier:
         flags = spec.flags if spec.second_try is None else spec.second_try(spec.flags, problem, verdict.detail)
         other = None if flags == spec.flags else self._with_flags(spec, flags)
         second = verdict if other is None else replace(other, _first_errors=verdict.detail).verify(problem, sample)
-        errors = verdict.detail
-        keeps_errors = spec.keeps_first_errors(errors) or repeated_errors.start_alike(errors, second.detail)
+        errors = verdict.detail, second.detail
+        keeps_errors = spec.keeps_first_errors(*errors) or repeated_errors.start_alike(*errors)
         return second if second.compiled or not keeps_errors else verdict
 
     def check_compiler(self, language: Language, errors: str) -> None:

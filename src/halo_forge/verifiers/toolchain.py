@@ -77,8 +77,8 @@ class CompiledLanguage:
         with_flags: returns the toolchain for the user's flags, if they change more than `flags`.
         second_try: given the flags, the problem and the compiler's errors, the flags with which to compile again.
             It returns the same flags if there is nothing more to try. The user's own flags get no second try.
-        keeps_first_errors: given the errors of the first try, whether a failed second try shows them. It should if its
-            flags were only a guess, because its own errors may then blame code that is right.
+        keeps_first_errors: given the errors of both tries, whether a failed second try shows those of the first. It
+            should if its flags were only a guess, because its own errors may then blame code that is right.
         ignores_default_warnings: whether only the user's flags set `Verdict.warned`, which lowers a partial reward.
         libraries: the flags for the linker, which ignores a library that precedes the source.
         compile_directories: the host's directories that the flags name.
@@ -126,7 +126,7 @@ class CompiledLanguage:
     read_only: tuple[str, ...] = ()
     preferred: CompiledLanguage | None = None
     second_try: Callable[[tuple[str, ...], Problem, str], tuple[str, ...]] | None = None
-    keeps_first_errors: Callable[[str], bool] = lambda _errors: False
+    keeps_first_errors: Callable[[str, str], bool] = lambda _first, _second: False
     ignores_default_warnings: bool = False
     lexer: Lexer | None = None
     with_main: Callable[[str], str] | None = None

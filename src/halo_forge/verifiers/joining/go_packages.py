@@ -9,9 +9,10 @@ import functools
 import os
 import re
 import shutil
-import subprocess
 from collections.abc import Set
 from pathlib import Path
+
+from halo_forge.verifiers.tools.observing import Launch
 
 _NOT_IMPORTABLE = frozenset({"cmd", "internal", "vendor", "testdata"})
 _MAJOR_VERSION = re.compile(r"/v\d+$")
@@ -40,9 +41,7 @@ def standard_package(name: str, members: Set[str]) -> str | None:
 @functools.cache
 def _packages(go: str) -> dict[str, dict[str, Path]]:
     """The directory of each package, by its name and its import path."""
-    env = {**os.environ, "GOTOOLCHAIN": "local", "GO_TELEMETRY_CHILD": "2"}  # go downloads and starts nothing else
-    output = subprocess.run([go, "env", "GOROOT"], env=env, capture_output=True, text=True, timeout=60, check=True)
-    sources = Path(output.stdout.strip(), "src")
+    sources = Path(Launch(Path(go)).ask("env", "GOROOT").stdout.strip(), "src")
 
     packages: dict[str, dict[str, Path]] = {}
     for directory, children, files in os.walk(sources):

@@ -239,6 +239,11 @@ def _second_try(flags: tuple[str, ...], problem: Problem, errors: str) -> tuple[
     return tuple(dict.fromkeys((*flags, *(f"-Wno-error={name}" for name in sorted(_FORMER_WARNING.findall(errors))))))
 
 
+def _has_fewer_errors(first: str, second: str) -> bool:
+    """The standard that the answer was not written for adds errors of its own."""
+    return len(ERROR_IN_SOURCE.findall(first)) < len(ERROR_IN_SOURCE.findall(second))
+
+
 def with_libatomic(flags: tuple[str, ...], errors: str) -> tuple[str, ...]:
     """The flags with the library for large atomic types, if the linker misses it. Not every system has it."""
     is_missed = re.search(r"undefined (?:reference to|symbol:) .?__atomic_", errors) and "-latomic" not in flags
@@ -258,6 +263,7 @@ GCC = CompiledLanguage(
     flags=("-w", "-O2", _C17),
     with_flags=with_flags,
     second_try=_second_try,
+    keeps_first_errors=_has_fewer_errors,
     compile_env=MALLOC_ENV,
     headers=Headers(
         flags=rf"{KNOWN_FLAGS}|-std=(c|gnu)(99|11|17|18|2x|23)",

@@ -149,7 +149,7 @@ RUSTC = CompiledLanguage(
     compile=(*_RUSTC_START, *_RUSTC_END),
     flags=(_EDITION, "-C", "opt-level=2", "-C", "codegen-units=1"),
     second_try=_second_try,
-    keeps_first_errors=lambda errors: _NEEDS_2024.search(errors) is None,
+    keeps_first_errors=lambda errors, _: _NEEDS_2024.search(errors) is None,
     self_test='fn main() { println!("ready"); }\n',
     tests=JoinedTests(partial(join, has_crates=False), _FAILED_ASSERTION, _RUSTC_FOR_TESTS, empty=_NO_TESTS),
 )

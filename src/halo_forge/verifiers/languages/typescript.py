@@ -75,7 +75,7 @@ TSC = CompiledLanguage(
         *("--strict", "false", "--esModuleInterop", "--skipLibCheck"),
     ),
     second_try=_second_try,
-    keeps_first_errors=lambda errors: not (_NEEDS_TARGET.search(errors) or _NEEDS_ES_MODULE.search(errors)),
+    keeps_first_errors=lambda errors, _: not (_NEEDS_TARGET.search(errors) or _NEEDS_ES_MODULE.search(errors)),
     product="made/main.js",
     run=("{node}", *NODE_RUN, "made/main.js"),
     self_test='import * as fs from "fs";\nconst word: string = "ready\\n";\nfs.writeSync(1, word);\n',

@@ -53,7 +53,7 @@ class Launch:
     def ask(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run the program outside the sandbox, with its messages in English."""
         argv = [str(self.program), *self.before, *arguments, *self.after]
-        env = {**self.env, "LC_ALL": "C"}
+        env = {**self.env, **_QUIET, "LC_ALL": "C"}
         return subprocess.run(
             argv, env=env, input="", capture_output=True, errors="surrogateescape", timeout=TIMEOUT_S, check=False
         )

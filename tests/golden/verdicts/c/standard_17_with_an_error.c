@@ -1,0 +1,3 @@
+typedef enum { false, true } bool;
+
+int main(void) { return missing; }
