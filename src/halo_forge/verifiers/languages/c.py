@@ -35,7 +35,7 @@ ERROR_IN_SOURCE = re.compile(r":\d+: error: ")  # and not a missing header, or a
 NO_TESTS = "int main(void) {}"
 # Neither standard contains the other, and the default depends on the compiler's version. Older compilers know only 2x.
 _C17, _C23 = "-std=gnu17", "-std=gnu2x"
-_FORMER_WARNING = re.compile(r": error: .*\[-W([\w-]+)\]$", re.M)
+_NAMED_ERROR = re.compile(r": error: .*\[-W([\w-]+)\]$", re.M)
 MAIN = re.compile(r"\bmain\s*\(([^)]*)\)\s*(?:noexcept\s*)?(?:->\s*int\s*)?\{")
 _EXIT = re.compile(r"(?<![\w.>:])(?<!void )(?:std)?(?:::)?exit(?=\s*\(\s*[^\s)])")  # a call
 _LOCAL_INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*"([^"\n]+)".*', re.M)
@@ -236,7 +236,7 @@ def _second_try(flags: tuple[str, ...], problem: Problem, errors: str) -> tuple[
     if not problem.has_fixed_standard:
         return with_flag_replaced(flags, _C17, _C23)
     # Published harnesses have compilers that only warn of these errors, such as an implicit declaration.
-    return tuple(dict.fromkeys((*flags, *(f"-Wno-error={name}" for name in sorted(_FORMER_WARNING.findall(errors))))))
+    return tuple(dict.fromkeys((*flags, *(f"-Wno-error={name}" for name in sorted(_NAMED_ERROR.findall(errors))))))
 
 
 def _has_fewer_errors(first: str, second: str) -> bool:
