@@ -184,7 +184,7 @@ format: $(VENV)/installed-dev
 INSTALL := $(PIP) install -qq --no-compile --constraint constraints.txt --editable
 
 $(BIN)/pip:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "halo-forge needs Python 3.11 or newer")'
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 12) and "halo-forge needs Python 3.12 or newer")'
 	@$(PYTHON) -m venv $(VENV)
 
 # Each of the three includes those before it, so that pip runs only once.

@@ -7,7 +7,6 @@ import threading
 from collections.abc import Iterator
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TypeAlias
 
 import pytest
 
@@ -44,7 +43,7 @@ ALL = {style: problems(style) for style in STYLES}
 prompts = pytest.mark.parametrize("asked", [TENTH, pytest.param(ALL, marks=pytest.mark.nightly)], ids=["some", "all"])
 both_styles = pytest.mark.parametrize("style", STYLES)
 
-Asked: TypeAlias = dict[PromptStyle, list[Problem]]
+type Asked = dict[PromptStyle, list[Problem]]
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from unittest import mock
 
 from hypothesis import HealthCheck, given, seed, settings
@@ -29,8 +29,6 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Language, Problem, Sample
 from support.strategies import PROBLEM_FILES, SAMPLE_FILES, answers_with_reasoning, entry_points, languages
-
-T = TypeVar("T")
 
 PROBLEMS = ProblemSet("set", "test", (Problem("a", "p", Language.C), Problem("b", "p", Language.C)))
 PROBLEM_LINES = b'{"id": "a", "prompt": "p", "language": "bash"}\n{"id": "b", "prompt": "p", "language": "bash"}\n'
@@ -46,7 +44,7 @@ def file_of(content: bytes) -> Iterator[str]:
         yield str(path)
 
 
-def outcome(act: Callable[[], T], expected: type[UserError]) -> T | None:
+def outcome[T](act: Callable[[], T], expected: type[UserError]) -> T | None:
     """What came out, or ``None`` after an error as users are promised it."""
     try:
         return act()

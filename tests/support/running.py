@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -26,8 +26,6 @@ from halo_forge.types import FinishReason, JSONObject
 from halo_forge.types.events import Event, Note, NoteKind, Planned, Progress, ignore
 from halo_forge.types.plan import DryRun, RunPlan
 
-T = TypeVar("T")
-
 RIGHT, WRONG, NO_CODE = "```bash\necho ok\n```", "```bash\necho no\n```", ""
 UNJUDGEABLE = {"cases": None, "command": "no-such-command"}  # the keys of a problem whose samples get a judge error
 RESUME = "run the same command, without --fresh, to resume"
@@ -40,7 +38,7 @@ class Events(list[Event]):
     def __call__(self, event: Event) -> None:
         self.append(event)
 
-    def of(self, kind: type[T]) -> list[T]:
+    def of[T](self, kind: type[T]) -> list[T]:
         return [event for event in self if isinstance(event, kind)]
 
     @property

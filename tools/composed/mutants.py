@@ -10,7 +10,7 @@ from types import CodeType
 
 from tools.composed.sources import Arguments
 
-Function = Callable[..., object]
+type Function = Callable[..., object]
 
 MIN_ASSERTS, MAX_ASSERTS = 6, 8
 FIRST_ARGUMENTS = 32  # arguments that are tried first; the others are only tried if a mutant survives these

@@ -6,12 +6,10 @@ import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
-from typing import TypeVar
 
 from tools.composed.operations import Kind
 
 Arguments = tuple[object, ...]
-Item = TypeVar("Item")
 
 _WORDS = (
     "a", "also", "apple", "art", "bus", "cake", "cat", "egg", "elbow", "ends", "house", "idea", "it", "level", "mouse",
@@ -34,7 +32,7 @@ class SeededRandom:
         """A random integer from `low` to `high`, both included."""
         return low + int(self.random() * (high - low + 1))
 
-    def choice(self, items: Sequence[Item]) -> Item:
+    def choice[Item](self, items: Sequence[Item]) -> Item:
         """A random element of `items`, which must not be empty."""
         return items[self.randint(0, len(items) - 1)]
 

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import fields
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-_Class = TypeVar("_Class", bound=type[Any])
 
-
-def loads_older_pickles(cls: _Class) -> _Class:
+def loads_older_pickles[Class: type[Any]](cls: Class) -> Class:
     """A decorator for a frozen dataclass with slots, which is pickled as a list. New fields have to come last."""
 
     def set_state(self: object, values: list[object]) -> None:

@@ -7,9 +7,6 @@ import threading
 import time
 from collections.abc import Iterable, Iterator, Sized
 from contextlib import contextmanager
-from typing import TypeVar
-
-T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
@@ -18,7 +15,7 @@ _FIRST_ANNOUNCEMENT_S = 5.0
 _MAX_PAUSE_S = 30.0
 
 
-def counted(items: Iterable[T], activity: str) -> Iterator[T]:
+def counted[T](items: Iterable[T], activity: str) -> Iterator[T]:
     """Yield `items`, and log lines such as ``reading rows: 1,200 of 5,000`` at growing intervals."""
     total = f"of {len(items):,}" if isinstance(items, Sized) else "so far"
     pause_s = _FIRST_PAUSE_S

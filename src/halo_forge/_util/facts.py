@@ -7,18 +7,16 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from halo_forge.types import Problem
 
-T = TypeVar("T")
-
 FACTS = "_facts"  # the attribute of a prepared problem: the encoded value of each function, by its name
 
 
-def remembered(kind: Any) -> Callable[[Callable[[Problem], T]], Callable[[Problem], T]]:
+def remembered[T](kind: Any) -> Callable[[Callable[[Problem], T]], Callable[[Problem], T]]:
     """Decorates a function that returns a `kind`, and depends neither on a problem's tries nor on `for_training`."""
 
     def decorate(derive: Callable[[Problem], T]) -> Callable[[Problem], T]:

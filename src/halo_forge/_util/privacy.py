@@ -9,11 +9,10 @@ import functools
 import os
 import re
 import sys
-from typing import Any, TypeVar
+from typing import Any
 
 from halo_forge.host import as_typed
 
-_Value = TypeVar("_Value")
 # A path starts after a character that is not part of one, or after a compiler's flag, as in -I/home/ada/include.
 _PATH_START = r"(?:(?<![\w.~-])|(?<=-[A-Za-z]))"
 
@@ -24,10 +23,10 @@ def with_home(text: str) -> str:
     return text.replace("$VIRTUAL_ENV", sys.prefix)
 
 
-def without_home(value: _Value) -> _Value:
+def without_home[Value](value: Value) -> Value:
     """A copy of a text or a JSON value with ``~`` for the home directory and ``$VIRTUAL_ENV`` for our environment."""
     environment = sys.prefix if sys.prefix != sys.base_prefix else ""
-    replaced: _Value = _replace_paths(value, _replacements(environment, os.path.expanduser("~")))
+    replaced: Value = _replace_paths(value, _replacements(environment, os.path.expanduser("~")))
     return replaced
 
 

@@ -1,6 +1,6 @@
 """Parses Python in one thread at a time. Use this instead of `ast.parse` and `ast.literal_eval`.
 
-Some releases of CPython 3.11 and 3.12 count the depth of a new tree in one variable for all threads.
+Early releases of CPython 3.12 count the depth of a new tree in one variable for all threads.
 If a garbage collection lets another thread parse meanwhile, they raise "SystemError: AST constructor
 recursion depth mismatch".
 """

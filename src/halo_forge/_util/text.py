@@ -1,7 +1,6 @@
 """Small text helpers that several packages share."""
 
 import re
-from typing import AnyStr
 
 NO_NETWORK = re.compile(
     r"[Nn]etwork is unreachable|(?:Temporary )?failure in name resolution|Name or service not known"
@@ -17,7 +16,7 @@ def format_bytes(size: float) -> str:
     return f"{size / 1e6:.0f} MB" if size >= 1e6 else f"{size / 1e3:.0f} kB"
 
 
-def without_spaces(text: AnyStr) -> AnyStr:
+def without_spaces[Text: (str, bytes)](text: Text) -> Text:
     """The text without any white space, so that code can be found however it is formatted."""
     return text[:0].join(text.split())  # text[:0] is "" or b""
 

@@ -176,7 +176,6 @@ class Lexer:
 
 _COMMENT = r"//[^\n]*|(?P<comment>/\*)"
 # "text" or 'text' on one line, with escapes. The closing quote may be missing.
-# The loops are unrolled, because Python before 3.11.5 matches possessive repetitions of alternatives wrongly.
 _STRING = r""""[^"\\\n]*+(?:\\[\s\S][^"\\\n]*+)*"?|'[^'\\\n]*+(?:\\[\s\S][^'\\\n]*+)*'?"""
 # A slash starts a regular expression where a value is expected, and is a division elsewhere. At the start of a line,
 # a division has a space after it. The lengths are limited, so that a long line takes linear time.

@@ -11,7 +11,7 @@ import inspect
 import os
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from inspect import Parameter
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypedDict, TypeVar, get_args, overload
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, get_args, overload
 
 from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
 from halo_forge.models.function import ModelFunction
@@ -31,9 +31,7 @@ Prompts = PathLike | Iterable[Mapping[str, Any]]
 Contender = PathLike | ModelFunction | Result  # one of the two models that `decide` compares
 Exported = PathLike | Result  # a source for `export`
 SuiteFile = PathLike | Mapping[str, Any]
-_Keywords = ParamSpec("_Keywords")
-_Function = TypeVar("_Function")
-_Decorator = Callable[[Callable[..., Any]], _Function]
+type _Decorator[Function] = Callable[[Callable[..., Any]], Function]
 
 
 class SuiteKeywords(TypedDict, total=False):
@@ -45,29 +43,29 @@ class SuiteKeywords(TypedDict, total=False):
     max_time: str | float | None
 
 
-class _RunFunction(Protocol[_Keywords]):
+class _RunFunction[**Keywords](Protocol):
     @overload
     def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, model: PathLike | ModelFunction, prompts: Prompts, *, dry_run: Literal[True], **settings: Any
     ) -> DryRun: ...
     @overload
     def __call__(
-        self, model: PathLike | ModelFunction, prompts: Prompts, *_: _Keywords.args, **settings: _Keywords.kwargs
+        self, model: PathLike | ModelFunction, prompts: Prompts, *_: Keywords.args, **settings: Keywords.kwargs
     ) -> Result: ...
 
 
-class _ScoreFunction(Protocol[_Keywords]):
+class _ScoreFunction[**Keywords](Protocol):
     @overload
     def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, samples: PathLike, prompts: Prompts, *, dry_run: Literal[True], **settings: Any
     ) -> DryRun: ...
     @overload
     def __call__(
-        self, samples: PathLike, prompts: Prompts, *_: _Keywords.args, **settings: _Keywords.kwargs
+        self, samples: PathLike, prompts: Prompts, *_: Keywords.args, **settings: Keywords.kwargs
     ) -> Result: ...
 
 
-class _DecideFunction(Protocol[_Keywords]):
+class _DecideFunction[**Keywords](Protocol):
     @overload
     def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, baseline: Contender, candidate: Contender, prompts: Prompts, *, dry_run: Literal[True], **settings: Any
@@ -78,83 +76,83 @@ class _DecideFunction(Protocol[_Keywords]):
         baseline: Contender,
         candidate: Contender,
         prompts: Prompts,
-        *_: _Keywords.args,
-        **settings: _Keywords.kwargs,
+        *_: Keywords.args,
+        **settings: Keywords.kwargs,
     ) -> Decision: ...
 
 
-class _FullFunction(Protocol[_Keywords]):
+class _FullFunction[**Keywords](Protocol):
     @overload
     def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, model: PathLike, prompts: PathLike = "demo", *, dry_run: Literal[True], **settings: Any
     ) -> DryRun: ...
     @overload
     def __call__(
-        self, model: PathLike, prompts: PathLike = "demo", *_: _Keywords.args, **settings: _Keywords.kwargs
+        self, model: PathLike, prompts: PathLike = "demo", *_: Keywords.args, **settings: Keywords.kwargs
     ) -> TrainingResult: ...
 
 
-class _RaftFunction(Protocol[_Keywords]):
+class _RaftFunction[**Keywords](Protocol):
     @overload
     def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, model: PathLike, prompts: PathLike, *, dry_run: Literal[True], **settings: Any
     ) -> DryRun: ...
     @overload
     def __call__(
-        self, model: PathLike, prompts: PathLike, *_: _Keywords.args, **settings: _Keywords.kwargs
+        self, model: PathLike, prompts: PathLike, *_: Keywords.args, **settings: Keywords.kwargs
     ) -> TrainingResult: ...
 
 
-class _SftFunction(Protocol[_Keywords]):
+class _SftFunction[**Keywords](Protocol):
     @overload
     def __call__(  # type: ignore[overload-overlap]  # no spec has a field `dry_run`
         self, model: PathLike, data: PathLike, *, dry_run: Literal[True], **settings: Any
     ) -> DryRun: ...
     @overload
     def __call__(
-        self, model: PathLike, data: PathLike, *_: _Keywords.args, **settings: _Keywords.kwargs
+        self, model: PathLike, data: PathLike, *_: Keywords.args, **settings: Keywords.kwargs
     ) -> TrainingResult: ...
 
 
-class _FromRepoFunction(Protocol[_Keywords]):
-    def __call__(self, repository: PathLike, *_: _Keywords.args, **settings: _Keywords.kwargs) -> RepositorySet: ...
+class _FromRepoFunction[**Keywords](Protocol):
+    def __call__(self, repository: PathLike, *_: Keywords.args, **settings: Keywords.kwargs) -> RepositorySet: ...
 
 
-class _ExportFunction(Protocol[_Keywords]):
+class _ExportFunction[**Keywords](Protocol):
     def __call__(
-        self, source: Exported | Sequence[Exported], *_: _Keywords.args, **settings: _Keywords.kwargs
+        self, source: Exported | Sequence[Exported], *_: Keywords.args, **settings: Keywords.kwargs
     ) -> DataExport: ...
 
 
-def like_run(settings: Callable[_Keywords, object]) -> _Decorator[_RunFunction[_Keywords]]:
+def like_run[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_RunFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 
-def like_score(settings: Callable[_Keywords, object]) -> _Decorator[_ScoreFunction[_Keywords]]:
+def like_score[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_ScoreFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 
-def like_decide(settings: Callable[_Keywords, object]) -> _Decorator[_DecideFunction[_Keywords]]:
+def like_decide[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_DecideFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_DECIDE)
 
 
-def like_full(settings: Callable[_Keywords, object]) -> _Decorator[_FullFunction[_Keywords]]:
+def like_full[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_FullFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
 
 
-def like_raft(settings: Callable[_Keywords, object]) -> _Decorator[_RaftFunction[_Keywords]]:
+def like_raft[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_RaftFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
 
 
-def like_sft(settings: Callable[_Keywords, object]) -> _Decorator[_SftFunction[_Keywords]]:
+def like_sft[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_SftFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 
-def like_from_repo(settings: Callable[_Keywords, object]) -> _Decorator[_FromRepoFunction[_Keywords]]:
+def like_from_repo[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_FromRepoFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_FROM_REPO)
 
 
-def like_export(settings: Callable[_Keywords, object]) -> _Decorator[_ExportFunction[_Keywords]]:
+def like_export[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_ExportFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 

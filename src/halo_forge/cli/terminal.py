@@ -12,7 +12,6 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from itertools import pairwise
 from types import FrameType
-from typing import TypeVar, TypeVarTuple
 
 from rich.console import Console
 from rich.text import Text
@@ -31,8 +30,6 @@ from halo_forge.types.plan import DryRun
 _STDERR = 2
 _DRY_RUN_LAST_LINE = "dry run: nothing was generated or stored; leave --dry-run out to start"
 _PLAN_INDENT = " " * 14  # of the texts beside the plan's labels
-_Arguments = TypeVarTuple("_Arguments")
-_Value = TypeVar("_Value")
 
 
 class _ResultConsole(TextConsole):
@@ -157,7 +154,9 @@ def stoppable() -> Iterator[threading.Event]:
             signal.signal(number, handler)
 
 
-def with_progress(work: Callable[[*_Arguments, Listener, threading.Event], _Value], *arguments: *_Arguments) -> _Value:
+def with_progress[*Arguments, Value](
+    work: Callable[[*Arguments, Listener, threading.Event], Value], *arguments: *Arguments
+) -> Value:
     """Call ``work(*arguments, listener, cancel)``, show its events, and let Ctrl-C stop it."""
     with stoppable() as cancel, Display(err()) as display:
         return work(*arguments, display, cancel)

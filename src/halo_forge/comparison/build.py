@@ -12,7 +12,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
 from statistics import fmean
-from typing import TypeVar
 
 from halo_forge._util.text import natural_sort_key
 from halo_forge.comparison.checks import common_problems, remarks
@@ -33,7 +32,6 @@ from halo_forge.results.stages import is_greedy
 from halo_forge.results.tries import AfterTries, counted_tries, counts_after, first_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate
 
-_Key = TypeVar("_Key")
 _MAX_RESULTS_WITH_ALL_PAIRS = 30  # the number of pairs grows with its square
 
 
@@ -220,7 +218,7 @@ def _without_intervals(row: Row) -> Row:
     )
 
 
-def _values_only(rates: Mapping[_Key, Estimate]) -> dict[_Key, Estimate]:
+def _values_only[Key](rates: Mapping[Key, Estimate]) -> dict[Key, Estimate]:
     return {key: _value_only(rate) for key, rate in rates.items()}
 
 

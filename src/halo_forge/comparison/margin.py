@@ -26,7 +26,7 @@ _MAX_SHIFT = 2.5  # standard errors by which new samples may move a difference
 _MAX_PROBLEMS = 10_000_000
 _MAX_SAMPLES = 1_000  # per problem
 
-Settles = Callable[[float, float], bool]
+type Settles = Callable[[float, float], bool]
 """Whether an interval, as its lower and its upper bound, answers the question."""
 _Array = NDArray[np.float64]
 

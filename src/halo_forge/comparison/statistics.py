@@ -14,13 +14,11 @@ import math
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from statistics import fmean
-from typing import TypeVar
 
 from halo_forge.comparison.types import ALPHA, ROUNDING, Method
 from halo_forge.metrics import exact_pass_at_k, pass_at_k
 
 Counts = Sequence[tuple[int, int]]
-_Number = TypeVar("_Number", int, float)
 
 RESAMPLES = 9999
 SEED = 0  # for resampling, so that the same files give the same p-value
@@ -187,9 +185,9 @@ def _permutation_test(gaps: Sequence[float], groups: Sequence[Hashable] | None) 
     return float(test.pvalue), Method.EXACT if is_exact else Method.RESAMPLED
 
 
-def by_group(gaps: Sequence[_Number], groups: Sequence[Hashable] | None) -> list[list[_Number]]:
+def by_group[Number: (int, float)](gaps: Sequence[Number], groups: Sequence[Hashable] | None) -> list[list[Number]]:
     """The gaps of each group. Without `groups`, each gap is a group of its own."""
-    members: dict[Hashable, list[_Number]] = {}
+    members: dict[Hashable, list[Number]] = {}
     for gap, group in zip(gaps, groups or range(len(gaps)), strict=True):
         members.setdefault(group, []).append(gap)
     return list(members.values())

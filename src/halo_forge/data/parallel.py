@@ -5,21 +5,18 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from typing import TypeVar
 
 from halo_forge._util.threads import periodically
 from halo_forge.errors import stop_if_cancelled
 from halo_forge.types import Problem
 from halo_forge.types.events import REDRAW_S
 
-_Found = TypeVar("_Found")
 
-
-def for_each_problem(
+def for_each_problem[Found](
     problems: Iterable[Problem],
-    work: Callable[[Problem], _Found],
+    work: Callable[[Problem], Found],
     *,
-    keep: Callable[[_Found], None],
+    keep: Callable[[Found], None],
     show_progress: Callable[[], None],
     workers: int,
     cancel: threading.Event,

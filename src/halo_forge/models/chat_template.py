@@ -34,7 +34,7 @@ _READS_CLOCK = re.compile(r"\bstrftime_now\s*\(|\{\{[^}]*\b(currentDate|yesterda
 _HARD_CODED_DATE = re.compile(r"""set date_string = ["']([^"']+)["']""")  # set date_string = "26 Jul 2024"
 _EXCERPT_CHARS = 40  # how much of each rendering a warning quotes
 
-Render = Callable[[JSONObject], str | None]
+type Render = Callable[[JSONObject], str | None]
 """Renders `QUESTION` with the given template variables. Returns ``None`` if the template raises an error."""
 
 

@@ -19,13 +19,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable,
 from concurrent.futures import Future, wait
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from halo_forge._util.threads import start_daemon
 from halo_forge.errors import GenerationStopped
 from halo_forge.models.messages import Reply, Request, ready_request
-
-T = TypeVar("T")
 
 POLL_S = 0.1  # interval at which `cancel` and the requests are checked while no sample is finished
 JOIN_TIMEOUT_S = 1.0  # how long to wait for threads and tasks to end
@@ -163,7 +161,7 @@ class EventLoopThread:
         self.loop = asyncio.new_event_loop()
         self._thread = start_daemon("loop", self.loop.run_forever)
 
-    def start(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+    def start[T](self, work: Coroutine[Any, Any, T]) -> Future[T]:
         return asyncio.run_coroutine_threadsafe(work, self.loop)
 
     def close(self, last: Coroutine[Any, Any, None] | None = None) -> None:

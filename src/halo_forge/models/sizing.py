@@ -54,7 +54,7 @@ def free_gpu_memory() -> int:
     return max(0, min(unused, max(free, free_memory())))
 
 
-Shortage = Callable[[Checkpoint, ModelDescription, Machine], str | None]
+type Shortage = Callable[[Checkpoint, ModelDescription, Machine], str | None]
 """Says why a model will not fit a machine. Raises `ModelError` if its format rules it out."""
 
 

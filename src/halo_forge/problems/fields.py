@@ -11,7 +11,7 @@ import keyword
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, ValidationError
 from pydantic_core import PydanticCustomError
@@ -23,8 +23,6 @@ from halo_forge._util.text_fields import Label as Label
 from halo_forge._util.text_fields import Text as Text
 from halo_forge.errors import closest, json_type, quote
 from halo_forge.types import JSONObject
-
-Model = TypeVar("Model", bound=BaseModel)
 
 
 class StrictRecord(BaseModel):
@@ -89,7 +87,7 @@ MESSAGES: Mapping[str, str] = {
 }
 
 
-def checked(model: type[Model], record: Record, source: Source) -> Model:
+def checked[Model: BaseModel](model: type[Model], record: Record, source: Source) -> Model:
     """The record as an instance of `model`. Raises the source's error about the first invalid field."""
     try:
         return model.model_validate(record.data)

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from itertools import filterfalse, islice
 from pathlib import Path, PurePosixPath
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from pydantic import AliasChoices, BeforeValidator, Field
 
@@ -89,7 +89,6 @@ _PATH = re.compile(r"[\w./\\-]{1,300}\.\w+(?:::\w+)*")
 # A problem has at most one of these.
 TEST_KEYS = ("tests", "cases", "expected_output", "command", "project", "repo_function", "repo_commit")
 
-Choice = TypeVar("Choice", bound=StrEnum)
 Tolerance = Annotated[float, Field(ge=0, allow_inf_nan=False)]
 Stop = Annotated[Characters, Field(min_length=1)]  # whitespace alone is allowed, such as a newline
 
@@ -378,7 +377,7 @@ def _comparison(fields: ProblemRecord) -> OutputComparison:
     return OutputComparison(match, case_sensitive=case_sensitive)
 
 
-def _to_enum(kind: type[Choice], key: str, value: str) -> Choice:
+def _to_enum[Choice: StrEnum](kind: type[Choice], key: str, value: str) -> Choice:
     if value.strip().lower() not in list(kind):
         raise ValueError(f"unknown {key} {quote(value)}; use one of: {', '.join(kind)}")
     return kind(value.strip().lower())

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from halo_forge.comparison.lost_samples import lost_clause
 from halo_forge.comparison.types import ALPHA, Comparison, Pair, Place, Row
@@ -281,7 +280,6 @@ class Cell:
 
 Table = list[dict[str, Cell]]
 """Rows of cells by the title of their column. The first column has the names."""
-_Value = TypeVar("_Value", bound=str | Cell)
 
 
 def comparison_table(comparison: Comparison) -> Table:
@@ -333,10 +331,12 @@ def _difference_and_p(comparison: Comparison, name: str) -> tuple[Cell, Cell]:
     return difference, Cell(format_p(pair.p_holm), number=pair.p_holm)
 
 
-def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:
+def without_empty_columns[Value: str | Cell](
+    table: Sequence[Mapping[str, Value]], keep: Container[str] = ()
+) -> list[dict[str, Value]]:
     """The table without the columns in which no value is known. The first column and those in `keep` always stay."""
 
-    def is_known(cell: _Value) -> bool:
+    def is_known(cell: Value) -> bool:
         return (cell.value if isinstance(cell, Cell) else cell) not in ("", UNKNOWN)
 
     first, *others = table[0]

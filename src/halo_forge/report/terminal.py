@@ -56,7 +56,7 @@ OUTCOME_STYLES = dict.fromkeys(Outcome, "yellow") | {
     Outcome.BAD_EDIT: "magenta",
     Outcome.JUDGE_ERROR: "bold red",
 }
-RerunCommand = Callable[[Mapping[str, str]], str]
+type RerunCommand = Callable[[Mapping[str, str]], str]
 """Returns the command line that created a result, with some options changed."""
 _INTERVAL_TITLE = "95% interval"
 _BAR_WIDTH = 20  # so that the table of outcomes fits into 80 columns

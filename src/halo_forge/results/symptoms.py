@@ -9,7 +9,6 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from halo_forge.answers.extract import (
     extract_code,
@@ -38,7 +37,6 @@ from halo_forge.types.episode import Ending, Episode
 from halo_forge.types.languages import other_name_pattern
 from halo_forge.types.verdict import ErrorCause
 
-_Key = TypeVar("_Key")
 # Both capture the module, as in "ModuleNotFoundError: No module named 'numpy'".
 _MISSING_FOR_TESTS = re.compile(r".*(?:No module named '|ImportError: there is no )(\w++)(?!\.)")
 _MISSING_MODULE = re.compile(
@@ -284,7 +282,7 @@ def _unknown_language(problem: Problem, sample: Sample, verdict: Verdict) -> str
     return None if labelled_language(sample.text, problem.language) is problem.language else fence[1].lower()
 
 
-def by_frequency(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]:
+def by_frequency[Key](groups: Mapping[Key, Affected]) -> list[tuple[Key, Affected]]:
     """The items of `groups`, with the most affected samples first. Ties go by key, not by the order of judging."""
     return sorted(groups.items(), key=lambda item: (-item[1].samples, item[0]))
 

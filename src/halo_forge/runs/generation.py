@@ -58,7 +58,7 @@ from halo_forge.types.events import Note, NoteKind, Planned, waiting
 from halo_forge.types.plan import DryRun, EpisodePlan, RunPlan
 from halo_forge.types.running import RunningAnswers
 
-Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
+type Quotas = Callable[[RunStore, Sequence[Problem]], Iterable[Mapping[str, int]]]
 """Yields for each round how many samples each problem is to have, after seeing the verdicts of the round before."""
 
 

@@ -14,7 +14,7 @@ from halo_forge.store.record import RunRecord
 from halo_forge.store.reopening import stored_samples
 from halo_forge.types import Sample, SampleKeys, thinking
 
-AskServer = Callable[[bool], Opening | None]
+type AskServer = Callable[[bool], Opening | None]
 """How the texts of the run's server start, given whether that is worth a question to its model."""
 
 

@@ -23,7 +23,6 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 from weakref import WeakSet
 
 from halo_forge._util.closing import on_failure
@@ -149,7 +148,6 @@ def _smoke_tested(sandbox: Sandbox) -> Sandbox:
     return sandbox
 
 
-T = TypeVar("T")
 _MAX_CPU_SHARE_FOR_RERUN = 0.8  # share of the CPU limit; above it, a rerun would not change the verdict
 _MIN_WAITING_SHARE_FOR_RERUN = 0.1  # share of the elapsed time that was spent waiting for a CPU
 _MIN_SUSPENSION_FOR_RERUN_S = 3.0  # a busy halo-forge may seem to be suspended for a shorter time
@@ -251,7 +249,7 @@ class FairSandbox:
     def has_low_priority(self) -> bool:
         return self._niceness > 0
 
-    def with_low_priority_programs(self, generate: Callable[[], Iterator[T]]) -> Iterator[T]:
+    def with_low_priority_programs[T](self, generate: Callable[[], Iterator[T]]) -> Iterator[T]:
         """Yield from `generate()` with sandboxed programs at low priority, for a model that uses the same CPUs."""
         self._niceness = _LOW_PRIORITY
         self._times.clear()  # earlier times do not show how busy the machine is now

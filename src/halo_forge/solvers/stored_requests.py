@@ -12,7 +12,7 @@ import json
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -24,7 +24,6 @@ from halo_forge.types.episode import Piece, Step, StoredRequest
 _BLOCK_CHARACTERS = 64  # a shorter repetition within a text is not worth a reference
 _MIN_TEXT_CHARACTERS = 4 * _BLOCK_CHARACTERS
 _RECENT_REQUESTS = 4  # the texts of this many requests are kept, so that later ones can refer to them
-_Entry = TypeVar("_Entry", Message, Tool)
 _TextCopy = tuple[int, int, int, int]  # the step, the message's position, and the start and the end in its text
 
 
@@ -179,7 +178,9 @@ def _with_content(piece: Piece, earlier: Sequence[Sequence[Message]]) -> Piece:
     return replace(piece, new={**piece.new, "content": "".join(parts)})
 
 
-def _entries(pieces: Iterable[Piece], earlier: Sequence[Sequence[_Entry]], kind: type[_Entry]) -> Iterator[_Entry]:
+def _entries[Entry: (Message, Tool)](
+    pieces: Iterable[Piece], earlier: Sequence[Sequence[Entry]], kind: type[Entry]
+) -> Iterator[Entry]:
     for piece in pieces:
         if piece.copy is None:
             yield msgspec.convert(piece.new, kind)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import BinaryIO, NamedTuple, TypeVar
+from typing import BinaryIO, NamedTuple
 
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import BUFFER_BYTES, JudgedSample, decode_generated, decode_judged
@@ -18,8 +18,6 @@ from halo_forge.store.steps import StepLine, decode_step
 from halo_forge.types import Sample, SampleKey
 from halo_forge.types.episode import EpisodeProgress, Step
 from halo_forge.types.running import AnswerSoFar
-
-T = TypeVar("T")
 
 _COMPARED_BYTES = 256  # compared to tell whether a file is still the one that was read
 
@@ -43,7 +41,7 @@ class Tail:
         except FileNotFoundError:
             return True
 
-    def new_lines(self, decode: Callable[[bytes], T]) -> Iterator[tuple[int, T]]:
+    def new_lines[T](self, decode: Callable[[bytes], T]) -> Iterator[tuple[int, T]]:
         """The offset and value of each new line that is not damaged; none if the file `was_replaced`."""
         try:
             file = self._path.open("rb", BUFFER_BYTES)
@@ -75,7 +73,7 @@ class Tail:
         return file.read(len(self._last_bytes)) == self._last_bytes
 
 
-def line_at(path: Path, offset: int, decode: Callable[[bytes], T]) -> T | None:
+def line_at[T](path: Path, offset: int, decode: Callable[[bytes], T]) -> T | None:
     """The decoded line that starts at `offset`; ``None`` if there is no such line any more."""
     try:
         with path.open("rb") as file:

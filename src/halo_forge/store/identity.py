@@ -27,7 +27,7 @@ _MAX_VALUE_CHARS = 80
 _EMPTY_RESULT_START = b'{\n  "total": 0,'
 _ABSENT = object()
 
-Reconcile = Callable[[RunFiles, JSONObject, JSONObject], JSONObject]
+type Reconcile = Callable[[RunFiles, JSONObject, JSONObject], JSONObject]
 """Called as ``(files, stored, requested)``; returns the run's new identity, or raises `StoreError` if runs differ."""
 
 

@@ -10,7 +10,7 @@ import json
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, dataclass, fields, replace
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import msgspec
 
@@ -20,8 +20,6 @@ from halo_forge.types.episode import Episode
 from halo_forge.types.usage import Latency
 from halo_forge.types.verdict import ErrorCause
 from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
-
-T = TypeVar("T")
 
 BUFFER_BYTES = 1 << 18  # the default holds only a few lines
 _MAX_S = 1e15  # more than any time in seconds; excludes infinities and NaN
@@ -212,7 +210,7 @@ def read_lines(path: Path) -> Iterator[bytes]:
                 return
 
 
-def decode_lines(path: Path, decode: Callable[[bytes], T]) -> Iterator[tuple[bytes, T | None]]:
+def decode_lines[T](path: Path, decode: Callable[[bytes], T]) -> Iterator[tuple[bytes, T | None]]:
     """Each line of a file with its decoded value, ``None`` if it cannot be decoded. A missing file has no lines."""
     if not path.exists():
         return
@@ -223,7 +221,7 @@ def decode_lines(path: Path, decode: Callable[[bytes], T]) -> Iterator[tuple[byt
             yield raw, None
 
 
-def intact_lines(path: Path, decode: Callable[[bytes], T]) -> Iterator[T]:
+def intact_lines[T](path: Path, decode: Callable[[bytes], T]) -> Iterator[T]:
     """The decoded lines of a file, without the damaged ones. A missing file has no lines."""
     return (value for _, value in decode_lines(path, decode) if value is not None)
 
@@ -275,7 +273,7 @@ def decode_judged(raw: bytes) -> JudgedSample:
     return JudgedSample(_extract(line, Sample), _extract(line, Verdict), line.times, line.judge_revision)
 
 
-def _extract(line: GeneratedLine, kind: type[T]) -> T:
+def _extract[T](line: GeneratedLine, kind: type[T]) -> T:
     return kind(**{name: getattr(line, name) for name in _FIELD_NAMES[kind]})
 
 
@@ -300,7 +298,7 @@ def decode_line(raw: bytes) -> JSONObject:
     return value
 
 
-def decode_as(kind: type[T], raw: bytes) -> T:
+def decode_as[T](kind: type[T], raw: bytes) -> T:
     """The value of a line as the dataclass or struct `kind`. Raises `ValueError` if it does not match."""
     try:
         return msgspec.json.decode(raw, type=kind)

@@ -23,7 +23,7 @@ from halo_forge.store.files import backup_path, is_regular_file, is_special_file
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject
 
-Evidence = Callable[[Path], bool]
+type Evidence = Callable[[Path], bool]
 """Whether halo-forge wrote an existing path. It may fail on content that it does not expect, which means no."""
 
 Inputs = Iterable[str | Path | None]

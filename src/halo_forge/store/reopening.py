@@ -26,8 +26,8 @@ from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, Sample, SampleKey
 from halo_forge.types.verdict import MAX_TRIES
 
-SampleFilter = Callable[[Sample], bool]
-StartOf = Callable[[Sample], Sample | None]  # the part of a sample from which it continues, if it does
+type SampleFilter = Callable[[Sample], bool]
+type StartOf = Callable[[Sample], Sample | None]  # the part of a sample from which it continues, if it does
 
 
 def is_refused(sample: Sample) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from itertools import groupby
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 from halo_forge.errors import option_of
 from halo_forge.runs.precision import half_width
@@ -17,8 +17,6 @@ from halo_forge.training.held_out import TRAINING_SETS
 from halo_forge.training.job import DEFAULT_BATCH, DEFAULT_STEPS, largest_batch
 from halo_forge.training.spec import FullSpec, RaftSettings, RaftSpec
 from halo_forge.training.split import Split
-
-_Spec = TypeVar("_Spec", bound=RaftSpec | FullSpec)
 
 # The demo only shows that everything works. So it is short, and has something to learn even if nothing is solved.
 DEMO = {"samples": 4, "train_samples": 1, "epochs": 1.0, "references": References.UNSOLVED}
@@ -69,10 +67,10 @@ def for_problems(spec: RaftSpec | FullSpec, parts: Split, *, has_gpu: bool) -> D
     return _not_given(spec, derived)
 
 
-def applied(spec: _Spec, defaults: Defaults) -> _Spec:
+def applied[Spec: RaftSpec | FullSpec](spec: Spec, defaults: Defaults) -> Spec:
     """`spec` with the `defaults`. They still don't count as given: a given ``--epochs`` is exact, for example."""
     values = {name: default.value for name, default in _not_given(spec, defaults).items()}
-    return cast(_Spec, spec.model_construct(set(spec.model_fields_set), **dict(spec) | values))
+    return cast(Spec, spec.model_construct(set(spec.model_fields_set), **dict(spec) | values))
 
 
 def notes(spec: RaftSettings, defaults: Defaults) -> Iterator[str]:

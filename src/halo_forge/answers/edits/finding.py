@@ -44,7 +44,7 @@ _HAS_EXTENSION = re.compile(r"\w\.[A-Za-z]\w{0,9}$")
 _LETTER = re.compile(r"[^\W\d]")
 _NON_FILE_TAGS = frozenset({"bash", "sh", "shell", "console", "text", "txt", "plaintext", "output"})  # tags of fences
 
-IsEditable = Callable[[str], bool]
+type IsEditable = Callable[[str], bool]
 """Whether a name stands for a file that may be edited."""
 
 

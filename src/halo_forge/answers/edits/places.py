@@ -15,7 +15,7 @@ from halo_forge.answers.edits.changes import BadEdit, joined
 _TAB_WIDTHS: tuple[int, ...] = (4, 2, 8)
 _MAX_COMPARED = 100  # with more matches than this, indentation is not compared
 
-_Reindent = Callable[[str], str | None]
+type _Reindent = Callable[[str], str | None]
 """Maps an indentation in the edit to the one in the file; ``None`` if it has no counterpart."""
 
 

@@ -31,7 +31,7 @@ MAX_TEST_CHARS = 100_000  # characters that are searched for the tested names; l
 _CALLED = re.compile(r"(?<![\w$])([A-Za-z_$][\w$]*+)[ \t]*+\(|(?<=\)\.)(\w+)")  # f(…), and Solution().f
 _METHOD = re.compile(r"^[ \t]*+def[ \t]+\w+\(self\b", re.M)
 
-_Condition = Callable[[Code], bool]
+type _Condition = Callable[[Code], bool]
 
 
 class Fit(IntEnum):

@@ -13,7 +13,7 @@ from itertools import accumulate, groupby, pairwise, permutations
 from typing import Any
 
 Arguments = tuple[Any, ...]  # Python's literals; `bytes` stands for a character of C++
-Condition = Callable[[Any], bool]
+type Condition = Callable[[Any], bool]
 
 _MIN_BOUND = 12  # a number or a length may be twice the largest given one, or this
 _MAX_RECORD = 3  # items; longer lists have the same length by habit

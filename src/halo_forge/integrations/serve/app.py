@@ -63,7 +63,7 @@ _LATENCY_BUCKETS = (0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100)  # seconds
 _WRONG_TOKEN_MESSAGE = "the token is missing or wrong"
 _INTERNAL_FIELDS = ("problem_id", "index", "program", "same_as", "errors", "cause")  # only runs need these
 
-Handler = Callable[[Request, bytes], Awaitable[Any]]
+type Handler = Callable[[Request, bytes], Awaitable[Any]]
 """Takes a request and its body, and returns a response or its JSON."""
 
 

@@ -16,7 +16,6 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from halo_forge._util.closing import on_failure
@@ -35,8 +34,6 @@ _RUN_AND_FETCH_SCRIPT = """\
 result=$1 fetched=$2; shift 2; "$@"; status=$?
 eval "tar -P --ignore-failed-read -cf /proc/self/fd/$result -- $fetched" 2>/dev/null; exit $status
 """
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +119,7 @@ class ProgramRunner:
         self._threads.shutdown(cancel_futures=True)
         self.judge.close()
 
-    async def _in_thread(self, work: Callable[[], T]) -> T:
+    async def _in_thread[T](self, work: Callable[[], T]) -> T:
         stop = threading.Event()
 
         def run() -> T:

@@ -6,7 +6,6 @@ import logging
 import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from halo_forge.models.remote.failures import RequestRejected, TransientError
 from halo_forge.models.remote.server_kinds import ServedModel
@@ -14,7 +13,6 @@ from halo_forge.types import JSONObject
 
 _log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 _CLAUDE = re.compile("claude|anthropic|sonnet|opus|haiku", re.IGNORECASE)
 _MARK = {"cache_control": {"type": "ephemeral"}}
@@ -35,7 +33,7 @@ class CacheMarks:
         is_gateway = model.kind.is_generic and not (model.is_anthropic or model.is_openrouter)
         return cls(reuses_prompts and is_gateway and any(map(_CLAUDE.search, (model.name, *model.upstream_names))))
 
-    async def send(self, body: JSONObject, post: Callable[[JSONObject], Awaitable[T]]) -> T:
+    async def send[T](self, body: JSONObject, post: Callable[[JSONObject], Awaitable[T]]) -> T:
         """Post a chat request with a mark. If that is refused, post it as it is."""
         try:
             answer = await post(_marked(body))

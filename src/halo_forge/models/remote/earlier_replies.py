@@ -9,13 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Set
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from halo_forge.models.messages import Message, Prompt, ToolCall
 from halo_forge.models.remote.failures import RequestRejected
 from halo_forge.models.wire.chat import REASONING_CONTENT
-
-_MessageOrCall = TypeVar("_MessageOrCall", Message, ToolCall)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +32,7 @@ class EchoRules:
         )
         return replace(prompt, messages=tuple(messages))
 
-    def _without(self, part: _MessageOrCall) -> _MessageOrCall:
+    def _without[MessageOrCall: (Message, ToolCall)](self, part: MessageOrCall) -> MessageOrCall:
         return replace(part, echo={key: value for key, value in (part.echo or {}).items() if key not in self.left_out})
 
     def after_rejection(self, rejected: RequestRejected, prompt: Prompt, accepted: Set[str]) -> EchoRules | None:

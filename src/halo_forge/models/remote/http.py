@@ -20,7 +20,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import aclosing, closing
 from dataclasses import dataclass, replace
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import aiohttp
 
@@ -47,9 +47,6 @@ from halo_forge.models.remote.plain_events import PlainEvent, plain_event
 from halo_forge.models.remote.services import SERVICES
 from halo_forge.models.request_pool import EventLoopThread
 from halo_forge.types import JSONObject
-
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
 
 _log = logging.getLogger(__name__)
 
@@ -80,7 +77,7 @@ class RetryPolicy:
         return min(self.max_delay_s, self.first_delay_s * 2.0 ** min(failures - 1, 30)) * random.uniform(0.5, 1.0)
 
 
-class Reader(Protocol[T_co]):
+class Reader[T](Protocol):
     """Parses one reply of a server. Its methods raise `TransientError` if the reply is broken."""
 
     @property
@@ -93,7 +90,7 @@ class Reader(Protocol[T_co]):
     def feed_plain(self, event: PlainEvent) -> None:
         """Like `feed`, for an event that only adds text."""
 
-    def finish(self, *, streamed: bool) -> T_co:
+    def finish(self, *, streamed: bool) -> T:
         """The parsed result, once the whole reply has been fed."""
 
 
@@ -149,7 +146,7 @@ class ServerClient:
         """For how long every request has failed; ``None`` while the server works. Any thread may read it."""
         return time.monotonic() - self._failing_since if self._failing_since > self._last_event_at else None
 
-    async def request(
+    async def request[T](
         self,
         url: str,
         body: JSONObject | None,
@@ -177,7 +174,7 @@ class ServerClient:
             except TransientError as error:
                 await backoff.wait(error)
 
-    async def request_once(
+    async def request_once[T](
         self,
         url: str,
         body: JSONObject | None,
@@ -235,7 +232,7 @@ class ServerClient:
             headers["authorization"] = f"Bearer {key}"
         return {**headers, **self._credentials.headers}
 
-    async def _send(self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
+    async def _send[T](self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
         text = "" if body is None else json.dumps(body, ensure_ascii=False, separators=(",", ":"))
         content = text.encode(errors="backslashreplace") or None  # a lone surrogate gets its escape of JSON
         attempt = _Attempt(time.monotonic())
@@ -281,7 +278,7 @@ class ServerClient:
                 return
             await asyncio.sleep(min(left_s, self.retry.stall_s))
 
-    async def _read(self, response: Response, body: aiohttp.StreamReader, reader: Reader[T], attempt: _Attempt) -> T:
+    async def _read[T](self, response: Response, body: aiohttp.StreamReader, reader: Reader[T], attempt: _Attempt) -> T:
         if response.is_success and response.headers.get("content-type", "").startswith(_STREAM_CONTENT_TYPES):
             return await self._read_stream(response, body, reader, attempt)
 
@@ -294,7 +291,7 @@ class ServerClient:
         reader.feed(self._parse_event(response, raw, TransientError))
         return reader.finish(streamed=False)
 
-    async def _read_stream(
+    async def _read_stream[T](
         self, response: Response, body: aiohttp.StreamReader, reader: Reader[T], attempt: _Attempt, start: bytes = b""
     ) -> T:
         """Feed the events to `reader`. If it is done early, the connection is closed, which makes the server stop."""
@@ -326,7 +323,7 @@ class ServerClient:
         return event
 
 
-def ask_server(
+def ask_server[T](
     address: Address, credentials: Credentials, retry: RetryPolicy, ask: Callable[[ServerClient], Awaitable[T]]
 ) -> T:
     """Call `ask` with a client of its own, and wait for the result."""

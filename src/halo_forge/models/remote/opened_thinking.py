@@ -25,7 +25,7 @@ from halo_forge.types import FinishReason, thinking
 _QUESTION = Message("user", "Reply with OK.")
 _QUESTION_TOKENS = 16_384  # some models think for pages about anything, and a cut reply shows nothing
 
-Ask = Callable[[Prompt, int], Awaitable[Choice | None]]  # gets a prompt, and the most tokens that are of use
+type Ask = Callable[[Prompt, int], Awaitable[Choice | None]]  # gets a prompt, and the most tokens that are of use
 
 
 class OpenedThinking:

@@ -6,7 +6,7 @@ import asyncio
 import math
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
@@ -28,14 +28,11 @@ from halo_forge.models.spending import Booking, Spending
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.usage import Usage
 
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
-
 CONTROL_QUESTION = "Reply with OK."
 _MAX_TEST_TOKENS = 32  # such a request tests the server, and says nothing about the length of answers
 
 
-class _PaidReader(Reader[T_co], Protocol):
+class _PaidReader[T](Reader[T], Protocol):
     @property
     def usage(self) -> Usage | None: ...
 
@@ -136,7 +133,7 @@ class Sender:
     def backoff(self, request: Request) -> Backoff:
         return Backoff(self.client, f"problem '{request.prompt.id}'")
 
-    async def _post(self, request: Request, body: JSONObject, reader: _PaidReader[T], booking: Booking) -> T:
+    async def _post[T](self, request: Request, body: JSONObject, reader: _PaidReader[T], booking: Booking) -> T:
         api = self.fmt.api
         url = f"{self.client.root if api.is_ollama_native else self.client.base}{api.value}"
         headers = request_headers(request, self.settings, self.fmt)
@@ -168,7 +165,7 @@ class Sender:
         limit = max_tokens or tokens_left(request.prompt, self.settings, self.fmt.style)
         return Booking(Usage(prompt, request.count * limit, cache_write=prompt), self.pricing.at_most)
 
-    def _settle(self, booking: Booking, reader: _PaidReader[T], stopped_answers: int, *, is_broken: bool) -> None:
+    def _settle[T](self, booking: Booking, reader: _PaidReader[T], stopped_answers: int, *, is_broken: bool) -> None:
         usage = reader.usage
         if is_broken and not reader.has_counts:
             seen_tokens = (usage or Usage()).completion or 0

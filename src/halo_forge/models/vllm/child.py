@@ -22,7 +22,7 @@ from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.vllm.worker import EXTENSION, ReportsMemory
 from halo_forge.types import JSONObject
 
-Send = Callable[[JSONObject], None]
+type Send = Callable[[JSONObject], None]
 _REPORT_EVERY_TOKENS = 8
 
 

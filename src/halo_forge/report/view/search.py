@@ -5,11 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TypeVar
 
 from halo_forge.types import Sample, Verdict
-
-Key = TypeVar("Key")
 
 _UNESCAPED_ASCII = re.compile(r"[ !#-\[\]-~]+")  # printable ASCII that JSON does not escape
 _BUFFER_BYTES = 1 << 20
@@ -26,7 +23,7 @@ class SearchTerm:
         """Whether any of `texts` contains the search term."""
         return any(text and self._text in text.lower() for text in texts)
 
-    def lines_with(
+    def lines_with[Key](
         self, path: Path, offsets: Mapping[Key, int], texts_of: Callable[[bytes], Iterable[str | None]]
     ) -> Iterator[Key]:
         """The keys of the lines at `offsets` that match. A byte search rules out most lines before they are decoded."""

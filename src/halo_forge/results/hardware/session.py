@@ -9,14 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Annotated, Protocol, TypeVar
+from typing import Annotated, Protocol
 
 import msgspec
 
 from halo_forge.types import JSONObject
 
-N = TypeVar("N", int, float)
-T = TypeVar("T")
 _Finite = Annotated[float, msgspec.Meta(gt=-1e18, lt=1e18)]  # excludes infinities and NaN
 _Amount = Annotated[float, msgspec.Meta(ge=0, lt=1e18)]
 _Bytes = Annotated[int, msgspec.Meta(ge=0)]
@@ -97,7 +95,7 @@ def merge_pairs(slices: Sequence[Slice]) -> list[Slice]:
     return pairs + list(slices[len(pairs) * 2 :])
 
 
-def max_known(*values: N | None) -> N | None:
+def max_known[N: (int, float)](*values: N | None) -> N | None:
     """The largest value that is not ``None``."""
     return max((value for value in values if value is not None), default=None)
 
@@ -255,7 +253,7 @@ class ValueReader:
     def __init__(self) -> None:
         self.faults: dict[str, str] = {}
 
-    def __call__(self, name: str, read: Callable[[], T]) -> T | None:
+    def __call__[T](self, name: str, read: Callable[[], T]) -> T | None:
         """The value that `read` returns. If it raises, ``None``, with the reason stored under `name`."""
         try:
             value = read()

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import AliasPath, BaseModel, Field, FiniteFloat, ValidationError
 
@@ -29,7 +29,6 @@ _NO_VERSION = (None, "unknown")
 # The types of exception for a failure of the model's service, in Harbor and in LiteLLM.
 _SERVICE_ERROR = re.compile(r"(Unknown)?(Api|API)\w*Error|(RateLimit|InternalServer|ServiceUnavailable)Error")
 _DEFAULT_FOLDER = re.compile(r"jobs|\d{4}-\d\d-\d\d__\d\d-\d\d-\d\d")  # Harbor writes to jobs/TIMESTAMP
-_Model = TypeVar("_Model", bound=BaseModel)
 
 
 def _at(*keys: str) -> Any:
@@ -145,7 +144,7 @@ def join_jobs(results: Sequence[Result], notes: list[str]) -> list[Result]:
     return joined
 
 
-def _read(file: Path, model: type[_Model]) -> _Model:
+def _read[Model: BaseModel](file: Path, model: type[Model]) -> Model:
     source = Source(str(file), ResultFileError)
     with open_file(str(file), source) as stream:
         data = parse_object(read_text(stream, source), source)

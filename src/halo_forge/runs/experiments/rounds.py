@@ -11,11 +11,8 @@ import math
 import time
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from halo_forge.runs.time_limit import Deadline
-
-Key = TypeVar("Key", bound=Hashable)
 
 _FIRST_STEP = 6  # answers, which give a score and allow a verdict
 _SHARE_OF_REST = 0.6  # of the remaining time, for one round
@@ -25,7 +22,7 @@ _SHORTEST_TURN_S = 1.0
 
 
 @dataclass(slots=True)
-class _Runner(Generic[Key]):
+class _Runner[Key: Hashable]:
     key: Key
     answers: int | None = None  # that count; unknown before its first turn
     gained: int = 0
@@ -37,7 +34,7 @@ class _Runner(Generic[Key]):
         return self.seconds / max(1, self.gained)
 
 
-def in_rounds(
+def in_rounds[Key: Hashable](
     keys: Iterable[Key],
     deadline: Deadline,
     advance: Callable[[Key, int, float], tuple[int, int] | None],
@@ -69,7 +66,7 @@ def in_rounds(
             target = fewest + _next_step(runners, fewest, deadline.seconds_left or 0.0, whole_s)
 
 
-def _next_step(runners: list[_Runner[Key]], fewest: int, left_s: float, whole_s: float) -> int:
+def _next_step[Key: Hashable](runners: list[_Runner[Key]], fewest: int, left_s: float, whole_s: float) -> int:
     if not all(runner.gained for runner in runners if runner.answers == fewest):  # no pace is known yet
         return _FIRST_STEP
     seconds = left_s if left_s < _LAST_ROUND_SHARE * whole_s else _SHARE_OF_REST * left_s

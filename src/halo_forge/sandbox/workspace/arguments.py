@@ -7,7 +7,6 @@ import os
 from collections.abc import Iterable, Mapping, Sequence
 from numbers import Integral, Real
 from pathlib import Path, PurePosixPath
-from typing import TypeVar
 
 from halo_forge.errors import UserError, quote_path
 from halo_forge.sandbox.base import WORKDIR
@@ -15,7 +14,6 @@ from halo_forge.sandbox.workspace.changes import File
 
 PathName = str | os.PathLike[str]
 Paths = PathName | Iterable[PathName]
-_Value = TypeVar("_Value")
 
 _SYSTEM_DIRECTORIES = ("bin", "dev", "etc", "lib", "lib32", "lib64", "libx32", "proc", "sbin", "tmp", "usr")
 
@@ -102,7 +100,7 @@ def tree_path(value: PathName, read_only: Sequence[Path]) -> str:
     return str(tree)
 
 
-def _as_dict(name: str, value: Mapping[str, _Value] | None) -> dict[str, _Value]:
+def _as_dict[Value](name: str, value: Mapping[str, Value] | None) -> dict[str, Value]:
     if value is not None and not isinstance(value, Mapping):
         raise UserError(f"{name} must be a dict, not {type(value).__name__}")
     return dict(value or {})

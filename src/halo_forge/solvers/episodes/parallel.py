@@ -24,8 +24,8 @@ from halo_forge.solvers.episodes.watching import FIRST_EPISODES, stop_if_all_ref
 from halo_forge.types import Problem, Sample
 from halo_forge.types.running import RunningAnswers
 
-Ask = Callable[[Request], Reply]
-Play = Callable[[Ask, Problem, int, int], Sample]
+type Ask = Callable[[Request], Reply]
+type Play = Callable[[Ask, Problem, int, int], Sample]
 """Plays one episode, given a way to ask the model, the problem, the sample's index and the lane."""
 
 _ENGINE_JOIN_TIMEOUT_S = 2.0  # how long to wait for the engine's thread after the last episode

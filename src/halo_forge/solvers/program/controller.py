@@ -32,7 +32,7 @@ _POLL_S = 0.25  # how often `is_over` is called
 _SIGNAL_BASE = 128  # a shell's exit status is higher if a signal has ended its command
 _HEALTH_CHECK = Prompt("", (Message("user", "Reply with OK."),), sampling=SamplingOverrides(max_tokens=16))
 
-AskModel = Callable[[Prompt, int, bool], Reply]
+type AskModel = Callable[[Prompt, int, bool], Reply]
 """Gets the reply to a prompt, given the request's index, and whether it belongs to the main conversation."""
 
 

@@ -12,15 +12,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import TypeVar
 
 from halo_forge._util.cache import cache_path
 from halo_forge.errors import ToolchainError, quote, quote_path
 from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.types import Problem
 from halo_forge.types.project import Tree
-
-_Stored = TypeVar("_Stored")
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,7 +159,7 @@ def _store(key: object, origin: Origin | CommitOrigin) -> None:
     atomic_write(_cache_file(key), [json.dumps(asdict(origin)).encode()])
 
 
-def _load(key: object, kind: Callable[..., _Stored]) -> _Stored | None:
+def _load[Stored](key: object, kind: Callable[..., Stored]) -> Stored | None:
     try:
         return kind(**json.loads(_cache_file(key).read_bytes()))
     except (OSError, ValueError, TypeError):

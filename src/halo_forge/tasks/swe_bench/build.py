@@ -17,7 +17,6 @@ import sys
 from collections.abc import Coroutine, Sequence
 from datetime import datetime
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 import rattler
@@ -29,8 +28,6 @@ from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.swe_bench import cache, system_packages
 from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE, LEFT_OUT_FILE, InstanceEnvironment
 from halo_forge.tasks.swe_bench.recipes import Pin, Pins
-
-_T = TypeVar("_T")
 
 _RETRYABLE = re.compile(rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left")
 # A .pth file that adds the instance's virtual environment (its layer) to sys.path, for tools such as tox that skip it.
@@ -114,7 +111,7 @@ async def _install_system_packages(names: Sequence[str], directory: Path) -> lis
     return lacking
 
 
-def _run_conda(work: Coroutine[None, None, _T]) -> _T:
+def _run_conda[T](work: Coroutine[None, None, T]) -> T:
     try:
         return asyncio.run(work)
     except Exception as error:  # rattler's exceptions have no common base

@@ -60,7 +60,7 @@ _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30
 _MBPP_TRAINING_SPLIT = "mbpp-train"  # it is listed among the benchmarks, and has ids like theirs
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
 _POLYGLOT_NAME = re.compile(rf"{polyglot.NAME}([-_](benchmark.*|{'|'.join(TRACKS)}))?")  # also its clone's folder
-_Read = Callable[[str], ProblemSet]  # loads at least the needed problems of a set
+type _Read = Callable[[str], ProblemSet]  # loads at least the needed problems of a set
 
 
 @dataclass(frozen=True, slots=True)

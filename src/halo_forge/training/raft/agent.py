@@ -11,7 +11,6 @@ import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TypeVar
 
 from halo_forge.errors import JudgeError, ModelError, ToolchainError, UserError, convert_errors
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
@@ -39,12 +38,11 @@ from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.types.events import ignore
 
-_Spec = TypeVar("_Spec", bound=RaftSettings)
 _GGUF_FILE_TYPE = "f16"
 _OWN_TEMPLATE = "as chat_template.jinja beside the base model's safetensors files"
 
 
-def with_default_agent(spec: _Spec, split: Split, stored: StoredDefaults | None) -> _Spec:
+def with_default_agent[Spec: RaftSettings](spec: Spec, split: Split, stored: StoredDefaults | None) -> Spec:
     """Turn on ``--agent`` if the problems need an agent, unless a stored run without an agent is being resumed."""
     if spec.agent is not None or not any(problem.needs_agent for problem in (*split.train, *split.dev, *split.test)):
         return spec

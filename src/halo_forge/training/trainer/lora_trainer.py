@@ -76,7 +76,7 @@ _OPTIONS = {field.name for field in fields(trl.SFTConfig)}
 # transformers 5.23 renamed this option, and 6 drops the old name.
 _CHECKPOINTING = "activation_checkpointing" if "activation_checkpointing" in _OPTIONS else "gradient_checkpointing"
 
-ReportProgress = Callable[..., None]
+type ReportProgress = Callable[..., None]
 """Sends a message, given as keyword arguments, to the parent process."""
 
 

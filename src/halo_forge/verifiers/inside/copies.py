@@ -106,7 +106,7 @@ class Copies:
     def receive(self, states: list[Any], unpack: Callable[[Any], Any]) -> dict[int, Any]:
         """Update the local copies of objects with the attributes that the other process sent; return them by number."""
         for name, number, names, values in states:
-            _set_attributes(self.resolve(name, int(number)), dict(zip(names, unpack(values))))  # noqa: B905 - Python 3.9
+            _set_attributes(self.resolve(name, int(number)), dict(zip(names, unpack(values))))
         return {number: self._objects[number] for _, number, _, _ in states}
 
     def _add(self, number: int, value: Any) -> None:

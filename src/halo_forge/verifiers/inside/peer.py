@@ -182,7 +182,7 @@ class Peer:
         # If the call returned one of its own arguments, "same" is the index of that argument.
         value = arguments[answer["same"]] if "same" in answer else self.unpack(answer["value"])
         if "changed" in answer:
-            for target, new in zip(arguments, self.unpack(answer["changed"])):  # noqa: B905 - `strict` is not in Python 3.9
+            for target, new in zip(arguments, self.unpack(answer["changed"])):
                 update_in_place(target, new)
         return value
 
@@ -202,7 +202,7 @@ class Peer:
             target = self._objects[request["on"]]
             arguments, names = self.unpack(request["args"]), request["names"]  # the last arguments are keywords
             positional_count = len(arguments) - len(names)
-            kwargs = dict(zip(names, arguments[positional_count:]))  # noqa: B905
+            kwargs = dict(zip(names, arguments[positional_count:]))
             value = self.perform(request["do"], target, arguments[:positional_count], kwargs)
             is_reference = self.returns_reference(request["do"], target)
             answer = {"value": self.refer(value) if is_reference else self.pack(value)}
@@ -270,7 +270,7 @@ def update_in_place(target: Any, new: Any) -> None:
     if type(target) is not type(new):
         return
     if type(target) is tuple:
-        for part, new_part in zip(target, new):  # noqa: B905
+        for part, new_part in zip(target, new):
             update_in_place(part, new_part)
     elif type(target) in (list, bytearray):
         target[:] = new

@@ -15,7 +15,7 @@ from typing import Union
 from .outline import FUNCTIONS
 from .syntax import is_main_guard
 
-Function = Union[ast.FunctionDef, ast.AsyncFunctionDef]  # noqa: UP007 - for Python 3.9
+Function = Union[ast.FunctionDef, ast.AsyncFunctionDef]
 
 _INDENTED = "__indented__"  # the condition of an `if` that wraps indented code; dedenting would change strings
 _INDENTED_FUNCTION = re.compile(r"^[ \t]+(?:@|def |async def )", re.MULTILINE)  # "    def f(self):"

@@ -39,7 +39,7 @@ def _encode_column(values: Any) -> list[Any]:
     """A column as the name of its dtype and its values. Types that numpy does not have are sent as objects."""
     if hasattr(values.dtype, "str"):  # a numpy dtype, not one of pandas' own
         return [str(values.dtype), values.to_numpy()]
-    return [str(values.dtype), [None if is_missing else value for value, is_missing in zip(values, values.isna())]]  # noqa: B905
+    return [str(values.dtype), [None if is_missing else value for value, is_missing in zip(values, values.isna())]]
 
 
 def _encode_index(index: Any) -> list[Any]:

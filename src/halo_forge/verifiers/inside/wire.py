@@ -185,7 +185,7 @@ _LAZY_ENCODERS: dict[str, Callable[[Any, Refer], Any]] = {
 
 def _decode_pairs(content: Any, resolve: Resolve) -> zip[tuple[Any, Any]]:
     keys, values = content
-    return zip(_decode_all(keys, resolve), _decode_all(values, resolve))  # noqa: B905 - Python 3.9
+    return zip(_decode_all(keys, resolve), _decode_all(values, resolve))
 
 
 def _set_in_order(kind: type, items: list[Any]) -> Any:

@@ -15,7 +15,7 @@ from halo_forge.types import KilledBy, LimitOverrides, Problem
 from halo_forge.verifiers.base import shorten
 from halo_forge.verifiers.frameworks.reports import Status
 
-_RunFunction = Callable[[Problem], TestRun]
+type _RunFunction = Callable[[Problem], TestRun]
 _RUN_CPU_S, _RUN_WALL_S = 900, 1800
 _MARKER = "halo-forge: end of a run"
 # The marker, and the output of the shell's `times`, whose second line is like "0m1.25s 0m0.10s"

@@ -11,7 +11,7 @@ import json
 import math
 import typing
 from collections.abc import Mapping, Sequence
-from typing import Any, ClassVar, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
@@ -53,7 +53,6 @@ MEDIA = ("image", "image_url", "input_image", "input_audio", "file", "input_file
 _IGNORED = frozenset(" ".join(IGNORED_FIELDS.values()).split())
 _EMPTY_VALUES: tuple[object, ...] = (None, False, "", [], {})  # an unknown field with such a value is not reported
 _MEDIA_PLACEHOLDER = {"type": "text", "text": "[A part that is not text was left out.]"}
-_RequestObjectT = TypeVar("_RequestObjectT", bound="RequestObject")
 
 
 class RequestError(Exception):
@@ -119,7 +118,7 @@ class RequestReader:
         if len(self.unknown) < MAX_UNKNOWN:
             self.unknown[Unknown(kind, name[:100])] = None
 
-    def request(self, body: bytes, shape: type[_RequestObjectT]) -> _RequestObjectT:
+    def request[T: RequestObject](self, body: bytes, shape: type[T]) -> T:
         """The request's JSON as `shape`."""
         try:
             return msgspec.convert(self._filter_known(self._parse_json(body), shape), shape)
