@@ -28,6 +28,8 @@ from support.weights import use_the_clones_cache
 use_the_clones_cache()
 limit_openmp_spinning()  # before torch is loaded: several workers share the processors
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # commands are started by the hundred: to compile them once will do
+# Users of a mirror set this to decades, which the hub's client cannot wait for a host with one address, such as ours.
+os.environ["HF_HUB_ETAG_TIMEOUT"] = "300"
 
 __all__ = [
     "judges", "llama_server", "model_directory", "model_path", "one_thread", "sandbox", "small_directory",

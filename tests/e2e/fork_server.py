@@ -24,6 +24,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from halo_forge.sandbox.zygote.syscalls import pidfd_open
+
 _SITE = Path(__file__).with_name("fork_server_site")
 _MODULES = (
     "halo_forge.models.remote.engine",
@@ -87,7 +89,7 @@ def _supervise(connection: socket.socket) -> None:
         connection.close()
         _become(*json.loads(request), received=received)
 
-    if connection in select.select([connection, os.pidfd_open(pid)], [], [])[0]:
+    if connection in select.select([connection, pidfd_open(pid)], [], [])[0]:
         os.kill(pid, signal.SIGKILL)
     _, status = os.waitpid(pid, 0)
     with suppress(OSError):
