@@ -79,7 +79,11 @@ def _of_data(tests: Path) -> Iterator[tuple[str, str]]:
     """The cases that ``tests/support/judging.py`` reads."""
     for path in (*tests.glob("golden/verdicts/*/*.toml"), *tests.glob("hostile/*/*/case.toml")):
         yield _name(path, tests), _expected(tomllib.loads(path.read_text(encoding="utf-8")))
-    for path in (*tests.glob("golden/programs/*.toml"), *tests.glob("golden/frameworks/*.toml")):
+    for path in (
+        *tests.glob("golden/programs/*.toml"),
+        *tests.glob("golden/frameworks/*.toml"),
+        *tests.glob("golden/releases/*.toml"),
+    ):
         for answer in tomllib.loads(path.read_text(encoding="utf-8"))["answers"]:
             yield f"{_name(path, tests)}::{answer['name']}", _expected(answer)
     for path in tests.glob("golden/suites/*.py"):

@@ -21,6 +21,11 @@ def without_spaces[Text: (str, bytes)](text: Text) -> Text:
     return text[:0].join(text.split())  # text[:0] is "" or b""
 
 
+def defines_function(python: str, name: str | None) -> bool:
+    """Whether a text has the start of a Python function of that name, with or without type parameters."""
+    return f"def {name}(" in python or f"def {name}[" in python
+
+
 def indent_of(line: str) -> str:
     """The white space with which a line starts."""
     return line[: len(line) - len(line.lstrip())]

@@ -208,7 +208,14 @@ PHP = Lexer(
     r"""(?<!\w)(?P<quoted>["'])""",  # an apostrophe in the HTML around the code hides only the rest of its line
     _STRING,
 )
-PYTHON = Lexer(r"#[^\n]*", r"(?P<quoted>\"\"\"|''')", _STRING)
+# Since Python 3.12, a field of an f-string may have strings with the same quotes, as in f"{"#".join(words)}".
+_FIELD = r"""\{(?:[^{}"'\n]|"[^"\n]{0,200}+"|'[^'\n]{0,200}+'){1,200}+\}"""
+_F_STRINGS = (
+    rf"{quote}(?:(?<=\b[fFtT].)|(?<=\b[fFtT][rR].)|(?<=\b[rR][fFtT].))"
+    rf"(?:[^{quote}\\\n{{]|\\[^{{]|\{{\{{|{_FIELD}){{0,500}}+{quote}"
+    for quote in "\"'"
+)
+PYTHON = Lexer(r"#[^\n]*", r"(?P<quoted>\"\"\"|''')", *_F_STRINGS, _STRING)
 SHELL = Lexer(
     r"(?<!\S)#[^\n]*|\\.",  # a comment (but not $#), or an escaped character
     r"(?<!<)<<(?!.{0,200}\)\))"  # a << that is no here-string (<<<), and no shift as in $((1 << n))

@@ -5,7 +5,16 @@ from __future__ import annotations
 import ast
 import re
 
-_SILENT = (ast.FunctionDef, ast.ClassDef, ast.Import, ast.ImportFrom, ast.Assign, ast.AnnAssign, ast.Assert)
+_SILENT = (
+    ast.FunctionDef,
+    ast.ClassDef,
+    ast.Import,
+    ast.ImportFrom,
+    ast.Assign,
+    ast.AnnAssign,
+    ast.TypeAlias,
+    ast.Assert,
+)
 
 
 def only_defines(tree: ast.Module | None) -> bool:

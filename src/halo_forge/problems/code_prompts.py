@@ -28,7 +28,8 @@ _MAX_CHARACTERS = 200_000  # longer prompts are not parsed
 _FUNCTION_NODES = (ast.FunctionDef, ast.AsyncFunctionDef)
 # A line that only Python has: "def f(", "class A(B):", "from a import b", "import numpy as np"
 _PYTHON_LINE = re.compile(
-    r"^(?:(?:async )?def \w+\(|class \w+(?:\(.*\))?:\s*$|from [\w.]+ import |import [\w.]+(?: as \w+|, .*)?\s*$)",
+    r"^(?:(?:async )?def \w+[(\[]|class \w+(?:\[.*\])?(?:\(.*\))?:\s*$"
+    r"|from [\w.]+ import |import [\w.]+(?: as \w+|, .*)?\s*$)",
     re.MULTILINE,
 )
 _MENTIONS_CPP = re.compile(r"#\s*include|\bc\+\+|\bcpp\b", re.IGNORECASE)  # as in "translate this to C++"

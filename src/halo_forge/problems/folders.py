@@ -225,7 +225,7 @@ def _first_named(keys: list[str], names: tuple[str, ...]) -> str | None:
 
 def _importing_solution(tests: str, modules: list[str]) -> str:
     """Python tests that import the answer as ``solution``, and not by the name of the file that it replaces."""
-    imported = set(re.findall(r"(?m)^[ \t]*(?:from|import) (?:[\w.]*\.)?(\w+)", tests))
+    imported = set(re.findall(r"(?m)^[ \t]*(?:lazy )?(?:from|import) (?:[\w.]*\.)?(\w+)", tests))
     if len(imported & {"solution", *modules}) > 1:  # they would compare the answer with itself
         return tests
     for module in map(re.escape, modules):

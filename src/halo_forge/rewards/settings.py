@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, fields, replace
 from functools import cache
 from typing import Any
 
+from halo_forge._util.text import defines_function
 from halo_forge.errors import UserError, closest, quote
 from halo_forge.problems.cases.habits import apps_readings
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
@@ -92,7 +93,9 @@ _SETTING_NAMES = frozenset(setting.name for setting in fields(RewardSettings)) -
 
 
 def _defines_function(reference: object, problem: Problem) -> bool:
-    return isinstance(reference, str) and problem.calls is not None and f"def {problem.calls.function}(" in reference
+    return (
+        isinstance(reference, str) and problem.calls is not None and defines_function(reference, problem.calls.function)
+    )
 
 
 def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:

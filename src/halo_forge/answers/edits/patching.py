@@ -19,7 +19,7 @@ from halo_forge.answers.edits.places import SearchableLines
 _DEFINITION = re.compile(
     r"(?:def|class|func|fn|function|impl|pub|async|sub)\b|[A-Za-z_].*\{\s*$|\w++ [\w *&:]++\(", re.A
 )
-_IMPORT = re.compile(r"(?:import|from|use|using|#include)\b")
+_IMPORT = re.compile(r"(?:(?:lazy )?(?:import|from)|use|using|#include)\b")
 _MAX_HEADINGS = 5
 _MIN_DISTANCE_RATIO = 3  # with a wrong line number, the nearest match must be this many times nearer than the next
 

@@ -110,7 +110,7 @@ def _without_margin(code: str, expected: ExpectedProgram) -> str:
     margin = indent_of(code)
     if margin == " " and not re.search(r"\n \S", code):  # some servers put a space before each answer
         return code[1:]
-    if not margin or re.search(rf"(?m)^{margin}(?:return\b|yield\b|def \w+\(self\b)", code):
+    if not margin or re.search(rf"(?m)^{margin}(?:return\b|yield\b|def \w+(?:\[.*\])?\(self\b)", code):
         return code
     name = re.split(r"\W", expected.entry_point)[0] if expected.entry_point else r"\w+"
     is_whole = re.search(rf"(?m)^{margin}(?:def|class) {name}\b", code)

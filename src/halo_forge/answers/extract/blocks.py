@@ -28,7 +28,7 @@ _WRAPPED_ANSWER = re.compile(
     r"\s*+(?:`(?P<line>[^`\n]++)`\s*|<(?P<tag>answer|solution|response|code)>(?P<text>.*)</(?P=tag)>\s*)", re.S
 )
 # The examples of OpenCompass's prompt for MBPP have quotes around each program, and models copy that.
-_QUOTED_PROGRAM = re.compile(r"\s*+'((?:def|import|from|class) .*)'\s*", re.S)
+_QUOTED_PROGRAM = re.compile(r"\s*+'((?:def|import|from|lazy|class) .*)'\s*", re.S)
 _LIST_ITEM = re.compile(r"[ \t]*(?:[-*+]|\d{1,3}[.)])[ \t]+")  # "- " or "1. "
 
 

@@ -29,7 +29,7 @@ _MAX_CANDIDATES = 20  # limits the time, because each candidate is compared with
 _MAX_BLOCKS = 50  # on each side of the chosen block; limits the time, because blocks are compared in pairs
 MAX_TEST_CHARS = 100_000  # characters that are searched for the tested names; longer tests only have more data
 _CALLED = re.compile(r"(?<![\w$])([A-Za-z_$][\w$]*+)[ \t]*+\(|(?<=\)\.)(\w+)")  # f(…), and Solution().f
-_METHOD = re.compile(r"^[ \t]*+def[ \t]+\w+\(self\b", re.M)
+_METHOD = re.compile(r"^[ \t]*+def[ \t]+\w+(?:\[.*\])?\(self\b", re.M)
 
 type _Condition = Callable[[Code], bool]
 

@@ -22,7 +22,8 @@ from halo_forge.types.languages import Language
 _ASSIGNS = r"[^=(;\n]*=(?!=)[^;\n]*;?[ \t]*$"  # n = 1
 _TOP_STATEMENT = {
     "code": re.compile(
-        r"^(?!(?:async[ \t]+)?(?:def|function|class|from|import|export|interface|type|enum|declare|using|namespace)\b"
+        r"^(?!(?:(?:async|lazy)[ \t]+)?"
+        r"(?:def|function|class|from|import|export|interface|type|enum|declare|using|namespace)\b"
         rf"|{_ASSIGNS})[^\s)\]}}@#/][^\n]*[({{:]",
         re.M,
     ),

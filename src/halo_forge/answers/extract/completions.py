@@ -15,6 +15,7 @@ from dataclasses import replace
 from itertools import islice
 
 from halo_forge._util import python_syntax
+from halo_forge._util.text import defines_function
 from halo_forge.answers.extract.code import INCLUDE, Code
 from halo_forge.answers.extract.function_end import FunctionEnd
 from halo_forge.answers.extract.literals import open_literal, without_literals
@@ -30,7 +31,7 @@ _MAX_STATEMENTS = 500  # how many statements after the function are searched for
 _SENTENCE = re.compile(r"\s{0,2}(?:#+ |\*\*)?[A-Z][^\n=;{}]*+\n")
 # A bracket, a line that is continued, or the start of a line with code that is not indented.
 _STRUCTURE = re.compile(r"(?P<open>[(\[{])|(?P<close>[)\]}])|\\\r?\n|\n(?P<unindented>)(?=[^\s)\]}])")
-_IMPORT = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+)?import[ \t]")
+_IMPORT = re.compile(r"\s*(?:lazy[ \t]+)?(?:from[ \t]+[\w.]+[ \t]+)?import[ \t]")
 _COMPOUND = re.compile(r"\s*(?:try[ \t]*:|(?:if|for|while|with)\b[^\n]*:[ \t\r]*\n[ \t])")  # a statement with a body
 _CLAUSE = re.compile(r"(?:except|elif|else|finally)\b[^\n]*:")  # it continues a compound statement
 _NESTED_DEFINITION = re.compile(r"\b(?:def|class)[ \t]+(\w+)|\bimport[ \t]+([\w., \t]+)")  # def f, import a, b
@@ -142,7 +143,7 @@ def top_level_statements(code: str) -> list[Code]:
 def _provided_names(statement: Code, variables: set[str], entry_point: str | None) -> set[str]:
     """The names that a statement defines, or whose values it may change, such as ``memo`` in ``memo[0] = 1``."""
     if _IMPORT.match(statement.masked):
-        return statement.words - {"from", "import", "as", INCLUDE}
+        return statement.words - {"lazy", "from", "import", "as", INCLUDE}
     is_compound = _COMPOUND.match(statement.masked) is not None
     if statement.name is not None and not is_compound:
         return statement.defined
@@ -194,8 +195,8 @@ def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
 
 def _is_program_after_space(problem: Problem, text: str) -> bool:
     """Whether a text is a whole Python function, after the one space that some servers put first."""
-    has_space = text.startswith((" def ", " import ", " from "))
-    return has_space and problem.language is Language.PYTHON and f"def {problem.entry_point}(" in text
+    has_space = text.startswith((" def ", " import ", " from ", " lazy ", " type "))
+    return has_space and problem.language is Language.PYTHON and defines_function(text, problem.entry_point)
 
 
 def as_function_body(problem: Problem, code: str) -> str | None:

@@ -89,7 +89,8 @@ CERTAIN_CODE = {
         + r"[\w:<>,*& \t]*+[(=;{\[]",
     ),
     Syntax.PYTHON: _line_starts(
-        r"from[ \t]+[\w.]+[ \t]+import\b|(?:async[ \t]+)?def[ \t]+\w+[ \t]*\(|class[ \t]+\w+[ \t]*[(:]",
+        r"(?:lazy[ \t]+)?from[ \t]+[\w.]+[ \t]+import\b|lazy[ \t]+import[ \t]",
+        r"(?:async[ \t]+)?def[ \t]+\w+[ \t]*[(\[]|class[ \t]+\w+[ \t]*[(:\[]",
         r"import[ \t]+\w[\w.]*(?:[ \t]+as[ \t]+\w+)?(?:[ \t]*,[ \t]*[\w.]+)*[ \t]*(?:[#;][^\n]*)?$",  # import a as b, c
         r"@\w[\w.]*(?:\([^\n]*)?$|if[ \t]+__name__|#!/|[rR]?\"\"\"|[rR]?'''",  # a decorator, a shebang, a docstring
     ),
@@ -207,7 +208,8 @@ NAMES = {
         # `def f`, `class C`, `LIMIT = 1`, `f = lambda`, `alias = other.name`
         r"(?:async[ \t]+)?(?:def|class)[ \t]+(\w+)|([A-Z_][A-Z0-9_]*)[ \t]*=|(\w+)[ \t]*=[ \t]*lambda\b"
         r"|(?<![ \t])(\w+)[ \t]*=[ \t]*[A-Za-z_][\w.]*[ \t]*$",
-        r"(?:from[ \t]+(?P<module>[\w.]+)[ \t]+)?import[ \t]+(?P<imports>[^\n#]+)",
+        r"type[ \t]+(\w+)[ \t]*[=\[]",  # `type Pair[T] = tuple[T, T]`
+        r"(?:lazy[ \t]+)?(?:from[ \t]+(?P<module>[\w.]+)[ \t]+)?import[ \t]+(?P<imports>[^\n#]+)",
     ),
     Syntax.SHELL: _line_starts(r"(?:function[ \t]+)?([\w-]+)[ \t]*\(\)|function[ \t]+([\w-]+)"),
 }

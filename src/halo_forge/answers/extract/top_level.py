@@ -151,7 +151,7 @@ def _head(code: Code) -> str:
 
 def _indented_part(code: Code) -> Part:
     first_line = Code(_head(code).partition("\n")[0], code.language)
-    if re.match(r"(?:import|from)\b", first_line.text):
+    if re.match(r"(?:lazy +)?(?:import|from)\b", first_line.text):
         return Part(code, Kind.IMPORT, frozenset(code.imported))
     if first_line.variables and not _ASSIGNS_FUNCTION.match(first_line.text):
         return Part(code, Kind.DECLARATION, frozenset(code.variables))

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from dataclasses import fields, replace
 from typing import Any
 
+from halo_forge._util.text import defines_function
 from halo_forge.problems.cases import assertions, operations, signatures, values
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.code_prompts import requested_language
@@ -96,7 +97,7 @@ def _is_meant(function: str | None, cases: Cases) -> bool:
         return False
 
     signature = signatures.signature_of(function, cases)
-    if any(f"def {function}(" in text for text in (cases.prompt, cases.starter)):
+    if any(defines_function(text, function) for text in (cases.prompt, cases.starter)):
         return bool(signature.parameters)  # solve() has to read its input
     if signature.definition or (signature.names and function not in vars(builtins)):
         return _have_structure(cases) or _are_typed(cases)

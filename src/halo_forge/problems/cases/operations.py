@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from halo_forge._util.text import defines_function
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.cases.values import exact_calls, literal_or_text
 
@@ -35,7 +36,7 @@ def _is_class(name: str, cases: Cases, *, is_constructed: bool) -> bool:
     texts = (cases.prompt, cases.starter, cases.reference_code)
     if any(f"class {name}" in text for text in texts) or cases.row.get("class_name") == name:
         return True
-    is_function = any(f"def {name}(" in text for text in texts) or bool(cases.reference_names)
+    is_function = any(defines_function(text, name) for text in texts) or bool(cases.reference_names)
     return is_constructed and name[0].isupper() and not name.isupper() and not is_function
 
 

@@ -14,6 +14,7 @@ from dataclasses import replace
 from itertools import takewhile
 from typing import Any, NamedTuple
 
+from halo_forge._util.text import defines_function
 from halo_forge.problems.cases.assertions import equals_text_or_value
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.cases.signatures import Signature, is_from_prose, signature_of
@@ -274,7 +275,7 @@ def _scalars(value: Any) -> Iterator[str | int]:
 
 
 def _starter(function: str, cases: Cases) -> str:
-    return cases.starter or (cases.prompt if f"def {function}(" in cases.prompt else "")
+    return cases.starter or (cases.prompt if defines_function(cases.prompt, function) else "")
 
 
 def exact_calls(pairs: judging.Pairs, function: str, cases: Cases, definition: str = "") -> Calls:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any
 
 from halo_forge._util.files import Record, Source
+from halo_forge._util.text import defines_function
 from halo_forge.problems import cases, ground_truth, jsonl
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.code_prompts import language_of_tests
@@ -132,7 +133,7 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
         language, is_inferred = _language(tests, statement) if "language" not in stated and is_own else ({}, False)
         if tests.calls is not None:  # Python code that defines the function leaves no doubt
             code = _starter_code(row, shape) + (keys["solution"] or "")
-            is_inferred &= f"def {tests.calls.function}(" not in code
+            is_inferred &= not defines_function(code, tests.calls.function)
             tests = replace(tests, calls=judging.with_options(tests.calls, tests.options, explicit.get("tolerance")))
         elif any(keywords for keywords, _ in tests.options):
             raise Unreadable("have 'kwargs', which need 'args' for the other arguments")
@@ -297,7 +298,7 @@ def _judging_keys(
             derived.pop("tolerance", None)  # it belongs to the derived comparison, which is not used
     elif tests.pairs:  # calls of a function
         if tests.calls is None:
-            signature = starter or (question if f"def {tests.function}(" in question else "")
+            signature = starter or (question if defines_function(question, tests.function) else "")
             function, origin, as_lists = str(tests.function), _origin(row, shape), shape.argument_lists
             derived = judging.keys_for_calls(tests.pairs, function, signature, origin, question, as_lists=as_lists)
         else:

@@ -11,6 +11,7 @@ import sys
 from types import FunctionType, ModuleType
 from typing import Any, NoReturn
 
+from .child_processes import solution_codes
 from .copies import Copies
 from .exceptions import MAX_DETAIL_CHARS, class_names, describe
 from .peer import Peer, exit_process
@@ -72,6 +73,7 @@ def run(candidate: Candidate) -> NoReturn:
         candidate.send({"parsed": False, "words": f"{type(error).__name__}: {error}"[:MAX_DETAIL_CHARS]})
         exit_process()
     candidate.send({"parsed": True})
+    solution_codes.extend(codes)
     try:
         for code in codes:
             exec(code, module.__dict__)
@@ -95,7 +97,9 @@ def _execute_preamble(candidate: Candidate, preamble: str, names: list[str]) -> 
     """
     namespace = candidate.module.__dict__
     try:
-        exec(compile(preamble, PREAMBLE_FILE, "exec", dont_inherit=True), namespace)
+        code = compile(preamble, PREAMBLE_FILE, "exec", dont_inherit=True)
+        solution_codes.append(code)
+        exec(code, namespace)
     except BaseException as error:
         candidate.send({"words": f"{type(error).__name__}: {error}"[:MAX_DETAIL_CHARS]})
         exit_process()

@@ -13,6 +13,7 @@ import sys
 import types
 from collections.abc import Callable
 
+from .child_processes import ImportHook
 from .exiting import quick_exit
 
 PROGRAMS = {
@@ -28,6 +29,7 @@ PROGRAMS = {
 """The module of each program that a fork can run. Its function ``main`` runs the program."""
 _NEVER_FORKED = {"repository": "repository"}
 _THREAD_STACK_BYTES = 8 * 1024 * 1024  # the usual default; otherwise each thread reserves the main thread's limit
+_IMPORT_HOOK = ImportHook()
 _main_by_program: dict[str, Callable[[list[str]], None]] = {}
 
 
@@ -42,6 +44,8 @@ def entry(name: str) -> Callable[[list[str]], None]:
     """
     if name not in _main_by_program:  # the zygote fills this cache before it forks
         _thread.stack_size(_THREAD_STACK_BYTES)
+        if _IMPORT_HOOK not in sys.meta_path:
+            sys.meta_path.insert(0, _IMPORT_HOOK)
         _main_by_program[name] = __import__(f"{__package__}.{(PROGRAMS | _NEVER_FORKED)[name]}", fromlist=["main"]).main
     return _main_by_program[name]
 

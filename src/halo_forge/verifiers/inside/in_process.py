@@ -23,6 +23,7 @@ from collections.abc import Container
 from types import CodeType, FrameType, ModuleType
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from .child_processes import solution_codes
 from .judging import load_suite, read_payload
 from .peer import OtherSideGone, exit_process
 from .record import FILE, Record, frames_of, solution_failure
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 _WORKING_DIRECTORY = "work"  # tests may expect an empty working directory, or remove it
 _TESTS_MODULE = "test_solution"
 # "from solution import f", "import os, solution", import_module("solution"), or the file's name in a string
-_USES_FILE = r"""(?m)^[ \t]*(from|import( [\w., ]+,)?) +solution\b|\(["']solution["']\)|\bsolution\.py["']"""
+_USES_FILE = r"""(?m)^[ \t]*(lazy +)?(from|import( [\w., ]+,)?) +solution\b|\(["']solution["']\)|\bsolution\.py["']"""
 _USES_MAIN = r"\b__main__\.\w|\btestmod\b"  # patch("__main__.f"), doctest.testmod()
 _SKIP_NAME_HINTS = ("skip", "xfail", "expectedfailure")
 
@@ -111,6 +112,7 @@ def _run(suite: Suite, payload: dict[str, Any], solution: LocalSolution, record:
         record.fail_with("compile_error", f"{type(error).__name__}: {error}")
         return
     record.write({"parsed": True})
+    solution_codes.extend(codes if suite.preamble is None else [suite.preamble, *codes])
 
     # A whole program comes after the prompt's prelude, which has run already. Other code continues the prompt.
     is_whole = prompt is None or form == "program" or len(codes) > 1

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from .tester import Tester
 
 FILE = "/tests.py"  # the file name in the suite's code objects; no such file exists or can be created
+_IMPORTS = ("import ", "from ", "lazy import ", "lazy from ")
 JUDGE_ERROR = "judge_error"
 _MAX_CAUSES = 10
 _EXIT = r"\b(exit|quit|SystemExit)\b"
@@ -156,7 +157,7 @@ class Record:
             return True
         # In one process, a wrong signature or a wrong constant fails without any call.
         reached = next((number for file, number in frames_of(error) if file == FILE), 0)
-        lines = (line for line in source_lines(self.tests)[:reached] if not line.startswith(("import ", "from ")))
+        lines = (line for line in source_lines(self.tests)[:reached] if not line.startswith(_IMPORTS))
         return any(self.solution_names.intersection(re.findall(r"\w+", line)) for line in lines)
 
     def _missing_test_package(self, error: BaseException) -> str | None:

@@ -11,9 +11,12 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
+from .wire import FROZENDICT
+
 _MAX_CHARS = 300
 _MAX_INT_BITS = 1000
 _MAX_DEPTH = 20
+_MAPPINGS = (Counter, OrderedDict, defaultdict) + (() if FROZENDICT is None else (FROZENDICT,))
 _BRACKETS: dict[type, tuple[str, str]] = {
     list: ("[", "]"),
     tuple: ("(", ")"),
@@ -21,7 +24,7 @@ _BRACKETS: dict[type, tuple[str, str]] = {
     dict: ("{", "}"),
     frozenset: ("frozenset({", "})"),
     deque: ("deque([", "])"),
-    **{kind: (kind.__name__ + "({", "})") for kind in (Counter, OrderedDict, defaultdict)},
+    **{kind: (kind.__name__ + "({", "})") for kind in _MAPPINGS},
 }
 
 
@@ -64,7 +67,7 @@ def _repr_pieces(value: Any, depth: int) -> Iterator[str]:
 
 
 def _item_pieces(container: Any, depth: int) -> Iterator[str]:
-    is_mapping = isinstance(container, dict)
+    is_mapping = isinstance(container, (dict, *_MAPPINGS))
     for position, item in enumerate(islice(container.items() if is_mapping else container, _MAX_CHARS)):
         if position:
             yield ", "

@@ -19,7 +19,7 @@ SOLUTION_FILE, PREAMBLE_FILE = "solution.py", "preamble.py"
 UNPARSABLE = (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError)  # what `compile` raises
 _BYTES_ENCODING = "latin-1"  # to carry bytes as text
 # Line starts that do not continue the prompt's function.
-_TOP_LEVEL_STARTS = ("def ", "async def ", "class ", "import ", "from ", "@", "#")
+_TOP_LEVEL_STARTS = ("def ", "async def ", "class ", "import ", "from ", "lazy import ", "lazy from ", "@", "#")
 
 
 def compile_solution(code: str, prompt: str | None, prelude: str, form: str, entry_point: str | None) -> list[CodeType]:

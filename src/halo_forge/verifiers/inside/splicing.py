@@ -10,7 +10,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterable, Iterator
-from typing import Union
+from typing import Any, Union
 
 from .outline import FUNCTIONS
 from .syntax import is_main_guard
@@ -135,6 +135,7 @@ def _add_dependencies(
         if isinstance(node, ast.ImportFrom) and node.module == "__future__":
             module.body.insert(_index_after_docstring(module), node)
         elif name & existing:  # the file has its own meaning of the name, so import inside the functions that use it
+            vars(node).pop("is_lazy", None)  # only the top level may have lazy imports
             for _, function in _functions([*dependents, *kept]):
                 if name & _names_in(function.body) - _names_in([function.args]):
                     function.body.insert(_index_after_docstring(function), node)
@@ -180,10 +181,9 @@ def _functions(statements: Iterable[ast.stmt]) -> Iterator[tuple[list[ast.ClassD
 
 def _one_import_per_name(statements: Iterable[ast.stmt]) -> Iterator[ast.stmt]:
     for node in statements:
-        if isinstance(node, ast.Import):
-            yield from (ast.Import([alias]) for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
-            yield from (ast.ImportFrom(node.module, [alias], node.level) for alias in node.names)
+        if isinstance(node, _IMPORTS):
+            fields: dict[str, Any] = dict(ast.iter_fields(node))  # with `is_lazy`, since Python 3.15
+            yield from (type(node)(**fields | {"names": [alias]}) for alias in node.names)
         else:
             yield node
 

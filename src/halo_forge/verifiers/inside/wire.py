@@ -33,6 +33,7 @@ _MAX_ORDERED_SET = 32  # items; finding the layout of a set takes quadratic time
 _ARRAY_KINDS = "biufcmMSU"  # the numpy `dtype.kind` codes for numbers, times and text
 _FRAME_MODULES, _SERIES_MODULES = ("pandas", "pandas.core.frame"), ("pandas", "pandas.core.series")  # by version
 _DICT_VIEWS: tuple[Any, ...] = (type({}.keys()), type({}.values()), type({}.items()))
+FROZENDICT: Any = getattr(builtins, "frozendict", None)  # since Python 3.15; it is no subclass of dict
 
 
 def encode(value: Any, refer: Refer) -> Any:
@@ -119,6 +120,10 @@ def _encode_time(kind: str, value: Any, refer: Refer) -> Any:
     return {kind: [text, value.fold, value.tzinfo.key if is_named else None]}
 
 
+def _encode_interpolation(value: Any, refer: Refer) -> Any:
+    return {"Interpolation": _encode_all((value.value, value.expression, value.conversion, value.format_spec), refer)}
+
+
 def _encode_path(value: Any, refer: Refer) -> Any:
     return {"path": sys.modules["pathlib"].PurePath.__str__(value)}
 
@@ -161,6 +166,13 @@ _ENCODERS: dict[type, Callable[[Any, Refer], Any]] = {  # v is the value, and r 
     collections.deque: lambda v, r: {"deque": [_encode_all(collections.deque.__iter__(v), r), v.maxlen]},
     **{view: functools.partial(_encode_view, view.__name__) for view in _DICT_VIEWS},
 }
+
+if FROZENDICT is not None:
+    _ENCODERS[FROZENDICT] = lambda v, r: {"frozendict": _encode_pairs(v, r, FROZENDICT)}
+if sys.version_info >= (3, 14):
+    _TEMPLATE = eval('t"{0}"')  # a t-string exists without the module of its class, which is then not imported
+    _ENCODERS[type(_TEMPLATE)] = lambda v, r: {"Template": _encode_all(v, r)}
+    _ENCODERS[type(_TEMPLATE.interpolations[0])] = _encode_interpolation
 
 _LAZY_ENCODERS: dict[str, Callable[[Any, Refer], Any]] = {
     "decimal.Decimal": lambda v, r: {"decimal": sys.modules["decimal"].Decimal.__str__(v)},
@@ -251,6 +263,7 @@ _DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {  # by tag; c is the cont
     "tuple": lambda c, r: tuple(_decode_all(c, r)),
     "namedtuple": _decode_namedtuple,
     "dict": lambda c, r: dict(_decode_pairs(c, r)),
+    "frozendict": lambda c, r: FROZENDICT(_decode_pairs(c, r)),
     "set": lambda c, r: _set_in_order(set, _decode_all(c, r)),
     "frozenset": lambda c, r: _set_in_order(frozenset, _decode_all(c, r)),
     "bytes": lambda c, r: bytes.fromhex(c),
@@ -272,6 +285,8 @@ _DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {  # by tag; c is the cont
     "array": lambda c, r: __import__("array").array(c[0], bytes.fromhex(c[1])),
     "uuid": lambda c, r: __import__("uuid").UUID(int=int(c, 16)),
     "path": lambda c, r: __import__("pathlib").Path(c),
+    "Template": lambda c, r: __import__("string.templatelib").templatelib.Template(*_decode_all(c, r)),
+    "Interpolation": lambda c, r: __import__("string.templatelib").templatelib.Interpolation(*_decode_all(c, r)),
     "ndarray": _decode_array,
     "DataFrame": lambda c, r: build_frame(decode(c, r)),
     "Series": lambda c, r: build_series(decode(c, r)),

@@ -29,7 +29,7 @@ _READING = {*dir(str), *dir(frozenset), "get", "items", "keys", "values", "args"
 _TESTING = re.compile(r"assert[A-Z]\w*|fail|subTest|skip\w*|parametrize|xfail|exit|maxsize|platform")
 # A class with bases or with its own operators. Its objects may not compare or print as their copies do.
 _SPECIAL_CLASS = re.compile(
-    r"^class \w+\((?!(object|\w*Error|\w*Exception|)\))|\bdef __(eq|[lg][te]|r?sub)__\b", re.MULTILINE
+    r"^class \w+(\[[^\n]*\])?\((?!(object|\w*Error|\w*Exception|)\))|\bdef __(eq|[lg][te]|r?sub)__\b", re.MULTILINE
 )
 # "Write a function max(values)", "implement `max`"
 _ASKED_NAME = re.compile(r"(?i)\b(?:def|functions?|called|named|write|implement|own|and) `?(\w+)[(`]")

@@ -51,7 +51,7 @@ _MAY_HELP_TESTS = re.compile(r"(?i:(?:^|[/_.-])(?:(?:unit)?test|spec(?:/|s/)|moc
 _NAMED_LIKE_A_SPEC = re.compile(r"_spec\.(?:py|go|rs|java|[ch](?:c|pp)?)$")  # not a test in these languages
 _NAME_IN_A_PATH = re.compile(rb"""(?:["'`/]|go:embed )([\w.@+-]+)(?=["'`/\n])""")  # data and a.json in "data/a.json"
 _MANIFESTS = ("package.json", "pyproject.toml", "setup.py", "go.mod", "Cargo.toml")
-_PYTHON_IMPORT = re.compile(r"^[ \t]*(?:from (\.*)([\w.]*) import (\([^)]*|.*)|import (.*))", re.M)
+_PYTHON_IMPORT = re.compile(r"^[ \t]*(?:lazy )?(?:from (\.*)([\w.]*) import (\([^)]*|.*)|import (.*))", re.M)
 _PATH_IMPORT = re.compile(r"""(?:\bfrom|\bimport|\brequire|#\s*include)[\s(]*["'<]([^"'>\n]+)""")  # JavaScript, C
 _GO_IMPORT = re.compile(r'^(?:import)?\s+(?:[\w.]+ )?"([\w.~/-]+)"\s*$', re.M)
 _GENERATED_PATH = re.compile(r"(?:^|/)(?:dist|__generated__)/|\.min\.(?:js|css)$|\.(?:js|css)\.map$")

@@ -35,7 +35,7 @@ _BUILT_IN: Mapping[Language | None, list[str]] = {
     Language.JAVASCRIPT: _JAVASCRIPT.split(),
     Language.TYPESCRIPT: _JAVASCRIPT.split(),
 }
-_PYTHON_IMPORT = re.compile(r"^[ \t]*(?:import|from) (\w+)(?:[\w.]* import (\([^)]*|.*))?", re.M)
+_PYTHON_IMPORT = re.compile(r"^[ \t]*(?:lazy )?(?:import|from) (\w+)(?:[\w.]* import (\([^)]*|.*))?", re.M)
 _GO_IMPORT = re.compile(r'^(?:import |\t)"(?:\w+/)*(\w+)"\s*$', re.M)  # no dot in the path: standard library
 _JAVASCRIPT_IMPORT = re.compile(r"""^import ([^;'"]+) from ['"](?:node:|@[\w-]+/)?([\w-]+)""", re.M)
 

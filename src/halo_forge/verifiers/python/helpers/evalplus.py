@@ -102,7 +102,7 @@ def is_close(got: Any, wanted: Any, atol: float) -> bool:
         return (
             isinstance(got, (list, tuple))
             and len(got) == len(wanted)
-            and all(is_close(one, other, atol) for one, other in zip(got, wanted, strict=True))
+            and all(is_close(one, other, atol) for one, other in zip(got, wanted))
         )
     if not (isinstance(got, (int, float, complex)) and isinstance(wanted, (int, float, complex))):
         return False

@@ -5,6 +5,7 @@ For a data set's calls, its source is executed after that of `halo_forge.verifie
 
 from __future__ import annotations
 
+import builtins
 import math
 
 TYPE_CHECKING = False  # importing typing takes longer than all that is done here
@@ -23,7 +24,8 @@ def near(got: Any, wanted: Any, tolerance: float) -> bool:
     """Like ``==``, but the numbers in both may differ by `tolerance`."""
     if isinstance(wanted, (list, tuple)) and isinstance(got, type(wanted)) and len(got) == len(wanted):
         return all(near(item, wanted[at], tolerance) for at, item in enumerate(got))
-    if isinstance(wanted, dict) and isinstance(got, dict) and got.keys() == wanted.keys():
+    dicts = (dict, getattr(builtins, "frozendict", dict))
+    if isinstance(wanted, dicts) and isinstance(got, dicts) and got.keys() == wanted.keys():
         return all(near(got[key], wanted[key], tolerance) for key in wanted)
     return is_within(got, wanted, tolerance) or bool(got == wanted)
 
