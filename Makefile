@@ -1,12 +1,17 @@
 # Two commands do all the set-up: `make demo` (a first measurement, of the built-in model) and `make test`.
 # `make engines` adds torch, engines, training and Ray to .venv; without them their tests are skipped.
 
+ifeq ($(MAKECMDGOALS),test-python)
+PYTHON ?= python3.15
+VENV := .venv/newest
+else
 PYTHON ?= python3
 VENV := .venv
+endif
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-fast test-all test-container test-wine test-extended engines test-engines test-extras test-python test-servers test-upgrade test-vllm-cuda mutants check format docs site picture nightly clean
+.PHONY: demo test test-fast test-all test-container test-wine test-extended engines test-engines test-extras test-python test-servers test-upgrade test-vllm-cuda mutants lock check format docs site picture nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -38,7 +43,7 @@ engines: $(VENV)/installed-engines
 test-engines: $(VENV)/installed-engines
 	$(PYTEST) -m "engines and not nightly"
 
-# Whether another build of Python runs a benchmark, and judges rightly: make test-python PYTHON=… VENV=…
+# Whether the newest Python runs a benchmark, and judges rightly. For another one: make test-python PYTHON=… VENV=…
 test-python: export XDG_CACHE_HOME ?= $(CURDIR)/.cache
 test-python: $(VENV)/installed
 	@$(PIP) install -qq --constraint constraints.txt hypothesis pytest pytest-timeout
@@ -48,6 +53,7 @@ test-python: $(VENV)/installed
 		--output $(VENV)/first.json
 	$(BIN)/pytest tests/unit/sandbox/test_syscalls.py tests/golden/test_verdicts.py tests/golden/test_suite_verdicts.py \
 		-k "syscalls or its_input or python-accepted or python-processes or cpp-accepted or pytest_accepted or callbacks"
+	$(BIN)/pytest tests/golden/test_new_python.py tests/unit/test_missing_builds.py
 
 # vLLM's CUDA build takes 9 GB and brings its own torch, so it gets an environment of its own.
 test-vllm-cuda: | $(BIN)/pip
@@ -87,7 +93,7 @@ mutants: $(VENV)/installed-dev
 
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
-NIGHTLY := limits unit verdicts properties precompiled-cpp-1 precompiled-cpp-2 precompiled-rest contract \
+NIGHTLY := limits unit verdicts debian properties precompiled-cpp-1 precompiled-cpp-2 precompiled-rest contract \
 	disturbed e2e plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
@@ -106,6 +112,11 @@ nightly-verdicts: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/golden tests/hostile
 nightly-e2e: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/e2e $(call ignoring,$(DISTURBED))
+
+# Users judge with their own toolchains, so older ones must give the same verdicts.
+nightly-debian: $(VENV)/installed-dev
+	.ci/tools debian $(VENV)/debian
+	PATH="$(abspath $(VENV))/debian/bin:/usr/bin:$$PATH" $(PYTEST) -m "not engines and not nightly" tests/golden tests/hostile
 
 # C++ with the default flags takes most of this file's time. A test's id ends with the number of its first source, and
 # about half of those numbers begin with 1.
@@ -150,6 +161,14 @@ nightly-installs: test-vllm-cuda
 nightly-extras: test-extras
 nightly-servers:
 	$(MAKE) test-servers VENV=$(VENV)/engines
+
+# Writes constraints.txt, with the latest releases that go together on every Python from 3.12 on. Ray is pinned only
+# where it has a build.
+lock: | $(BIN)/pip
+	@$(PIP) install -qq --upgrade uv
+	echo "ray; python_version < '3.15'" | $(BIN)/uv pip compile --quiet --system-certs --no-config --universal \
+		--upgrade --python-version 3.12 --extra dev --extra cluster --extra openvino --extra train --overrides /dev/stdin \
+		--no-annotate --custom-compile-command "make lock" --output-file constraints.txt pyproject.toml
 
 # Ruff's cache does not notice that an imported module has moved, which changes the order of imports.
 check: $(VENV)/installed-dev
@@ -198,9 +217,11 @@ $(VENV)/installed-dev: pyproject.toml constraints.txt | $(BIN)/pip
 	@$(INSTALL) '.[dev]'
 	@touch $(VENV)/installed $@
 
+CLUSTER = $(shell $(BIN)/python -c 'import sys; print("cluster," if sys.version_info < (3, 15) else "")')
 $(VENV)/installed-engines: pyproject.toml constraints.txt | $(BIN)/pip
 	@echo "installing torch, transformers, trl, openvino and Ray into $(VENV) (a few minutes, 7 GB with torch's CUDA libraries) ..."
-	@$(INSTALL) '.[dev,cluster,openvino,train]'
+	@$(if $(CLUSTER),,echo "Ray is left out, because it has no build for Python 3.15; for --cluster, use Python 3.14")
+	@$(INSTALL) '.[dev,$(CLUSTER)openvino,train]'
 	@touch $(VENV)/installed $(VENV)/installed-dev $@
 
 clean:

@@ -253,6 +253,19 @@ def require_linux() -> None:
         )
 
 
+_WITHOUT_BUILD = (
+    {"cluster": "Ray", "trackio": "trackio's orjson", "vllm": "vLLM"} if sys.version_info >= (3, 15) else {}
+)
+
+
+def missing_build(extra: str) -> str | None:
+    """Why an extra can't be installed for this Python, and what to do; ``None`` if it can."""
+    if extra not in _WITHOUT_BUILD:
+        return None
+    python = f"{sys.version_info.major}.{sys.version_info.minor}"
+    return f"{_WITHOUT_BUILD[extra]} has no build for Python {python}; install halo-forge[{extra}] with Python 3.14"
+
+
 def pip_install(*arguments: str) -> str:
     """The ``pip install`` command for a message; see `pip_command`. Our container gets packages by a variable."""
     if container_host() is not None:

@@ -17,7 +17,7 @@ from pathlib import Path
 from halo_forge._util.cache import free_bytes
 from halo_forge._util.image_parts import require_parts
 from halo_forge._util.text import format_bytes
-from halo_forge.errors import ModelError, pip_command, pip_install
+from halo_forge.errors import ModelError, missing_build, pip_command, pip_install
 from halo_forge.host import container_host
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, runs_on_this_cpu
 from halo_forge.models.gpu import STRIX_HALO, MachineGpu, TorchStatus, Vendor, machine_gpu, try_torch
@@ -67,7 +67,8 @@ def install_extra(extra: str, gpu: MachineGpu | None) -> str:
 def _install_with_vllm(gpu: MachineGpu) -> str | None:
     """The line for training and vLLM; ``None`` if no build of vLLM is known to fit."""
     if gpu.vendor is Vendor.NVIDIA:
-        return None if _has_old_driver(gpu) or _is_old_card(gpu) else pip_install("halo-forge[train,vllm]")
+        is_unfit = missing_build("vllm") or _has_old_driver(gpu) or _is_old_card(gpu)
+        return None if is_unfit else pip_install("halo-forge[train,vllm]")
 
     has_wheels = gpu.target == STRIX_HALO and sys.version_info[:2] == _VLLM_ROCM_PYTHON and _ROCM.exists()
     if not (has_wheels and not_installed(["torch"])):  # they would replace a torch that the user has chosen
@@ -84,7 +85,7 @@ def _vllm_advice(gpu: MachineGpu | None) -> str:
         return f"for vLLM, with Python 3.12: uv pip install vllm --extra-index-url {_VLLM_ROCM_INDEX}"
     if _is_old_card(gpu):
         return "vLLM needs a newer GPU, with compute capability 7.5 or more"
-    return "for vLLM, first update NVIDIA's driver to 580 or newer (CUDA 13)"
+    return missing_build("vllm") or "for vLLM, first update NVIDIA's driver to 580 or newer (CUDA 13)"
 
 
 def _is_old_card(gpu: MachineGpu) -> bool:

@@ -74,7 +74,7 @@ def test_an_extra_comes_after_the_machines_torch(monkeypatch: pytest.MonkeyPatch
 @pytest.mark.parametrize(
     ("card", "parts"),
     [
-        (replace(nvidia(13, 0), capability=(7, 5)), ["[train,vllm]"]),
+        (replace(nvidia(13, 0), capability=(7, 5)), ["[train,vllm]" if sys.version_info < (3, 15) else "[train]"]),
         (replace(nvidia(13, 0), capability=(7, 0)), ["cu126", "[train]"]),
         (nvidia(12, 8), ["cu128", "[train]"]),
         (STRIX_HALO, ["install uv", "-m uv pip install vllm", "[train]"]),

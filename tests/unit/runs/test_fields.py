@@ -99,8 +99,8 @@ def test_a_day_may_be_a_date() -> None:
 def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fields, "find_spec", {"mlflow": SimpleNamespace(origin="mlflow.py")}.get)
     assert fields.check_trackers("mlflow, mlflow") == ("mlflow",)
-    assert refusal(fields.check_trackers, ["mlflow", "wandb", "trackio"]) == (
-        f"--track wandb: not installed; run: {pip_install('halo-forge[wandb,trackio]')}, or leave it out"
+    assert refusal(fields.check_trackers, ["mlflow", "wandb", "tensorboard"]) == (
+        f"--track wandb: not installed; run: {pip_install('halo-forge[wandb,tensorboard]')}, or leave it out"
     )
 
 

@@ -16,7 +16,7 @@ from types import ModuleType
 from typing import Any
 
 from halo_forge._util.remote import RemoteObject
-from halo_forge.errors import ClusterLost, HostLost, UserError, pip_install, quote
+from halo_forge.errors import ClusterLost, HostLost, UserError, missing_build, pip_install, quote
 from halo_forge.host import container_host
 from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
 from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, NodeJob
@@ -36,7 +36,8 @@ def import_ray_nodes() -> ModuleType:
     try:
         return import_module("halo_forge.judge.cluster.ray_nodes")
     except ModuleNotFoundError as error:
-        raise UserError(f"--cluster needs {error.name}; run: {pip_install('halo-forge[cluster]')}") from error
+        advice = missing_build("cluster") or f"run: {pip_install('halo-forge[cluster]')}"
+        raise UserError(f"--cluster needs {error.name}; {advice}") from error
 
 
 class RayProcess:
