@@ -68,9 +68,19 @@ def _needs_python_2(source: str) -> bool:
     """Whether a program fails in Python 3. In a legacy package, ``.py`` without a shebang means Python 2."""
     if (tree := parse_python(source)) is None:
         return _PYTHON_2_SYNTAX.search(source) is not None
+    if any(map(_binds_with_comma, ast.walk(tree))):
+        return True
     used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)} & _PYTHON_2_NAMES
     supports_both = re.search(r"NameError|version_info|\bsix\b|\b(raw_input|xrange) *=|def (raw_input|xrange)", source)
     return bool(used) and not supports_both
+
+
+def _binds_with_comma(node: ast.AST) -> bool:
+    """Whether a node is ``except OSError, error``, which Python 3.14 parses again, but as two classes."""
+    match node:
+        case ast.ExceptHandler(type=ast.Tuple(elts=[first, ast.Name(id=name)]) as classes):
+            return classes.col_offset == first.col_offset and classes.lineno == first.lineno and name.islower()
+    return False
 
 
 def _entries(folder: Path) -> list[Path]:
