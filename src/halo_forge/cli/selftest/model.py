@@ -68,7 +68,7 @@ def logits(weights: Weights, tokens: Sequence[int]) -> Array:
     cos, sin = np.cos(angles).astype(np.float32), np.sin(angles).astype(np.float32)
 
     def rms_norm(x: Array) -> Array:
-        return x / np.sqrt((x * x).mean(-1, keepdims=True) + _EPSILON)  # type: ignore[no-any-return]
+        return (x / np.sqrt((x * x).mean(-1, keepdims=True) + _EPSILON)).astype(x.dtype, copy=False)
 
     def split_heads(x: Array) -> Array:
         split = x.reshape(count, -1, _HEAD_DIM).transpose(1, 0, 2)

@@ -8,9 +8,10 @@ file defines stays as it is, and so do the function's decorators and docstring. 
 from __future__ import annotations
 
 import ast
+import copy
 import re
 from collections.abc import Iterable, Iterator
-from typing import Any, Union
+from typing import Union
 
 from .outline import FUNCTIONS
 from .syntax import is_main_guard
@@ -182,8 +183,10 @@ def _functions(statements: Iterable[ast.stmt]) -> Iterator[tuple[list[ast.ClassD
 def _one_import_per_name(statements: Iterable[ast.stmt]) -> Iterator[ast.stmt]:
     for node in statements:
         if isinstance(node, _IMPORTS):
-            fields: dict[str, Any] = dict(ast.iter_fields(node))  # with `is_lazy`, since Python 3.15
-            yield from (type(node)(**fields | {"names": [alias]}) for alias in node.names)
+            for alias in node.names:
+                single = copy.copy(node)  # which keeps a lazy import lazy
+                single.names = [alias]
+                yield single
         else:
             yield node
 

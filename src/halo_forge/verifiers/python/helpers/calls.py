@@ -111,7 +111,8 @@ def same(got: Any, wanted: Any, tolerance: float | None = None) -> bool:
         has_length = isinstance(got, (list, tuple)) and len(got) == len(wanted)
         return has_length and all(map(same, got, wanted, [tolerance] * len(wanted)))
     if isinstance(wanted, dict):
-        if not isinstance(got, (dict, getattr(builtins, "frozendict", dict))):
+        dicts: Any = (dict, getattr(builtins, "frozendict", dict))
+        if not isinstance(got, dicts):
             return False
         named = {key if isinstance(key, str) else json.dumps(key, default=str): item for key, item in got.items()}
         named.update(got)  # a Python literal may have any keys
