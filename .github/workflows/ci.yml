@@ -18,12 +18,21 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version: |
+            3.12
+            3.15
+      - uses: actions/setup-python@v7  # the last one is python3
+        with:
+          python-version-file: .python-version
       - run: make check
       - run: make site
       # Ubuntu's AppArmor denies ordinary users the namespaces of the strict sandbox, which .ci/installs tests.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/installs
+      - run: make test-python
 
   test:
     strategy:
@@ -38,12 +47,15 @@ jobs:
     env:
       CHECK_SUITE: "1"
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq bzip2 ca-certificates curl g++ git make python3-venv
-      - uses: actions/checkout@v5
-      - uses: mamba-org/setup-micromamba@v2
+      - run: apt-get update -qq && apt-get install -y -qq bzip2 ca-certificates curl git make
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: .ci/tools compilers
+      - run: |
+          python=$(.ci/tools python "$(cat .python-version)" /usr/local/lib/toolchains/python)
+          echo "PYTHON=$python" >>"$GITHUB_ENV"
       - run: .ci/tools programs /opt/programs && echo /opt/programs/bin >>"$GITHUB_PATH"
       - run: make ${{ matrix.target }}
 
@@ -55,9 +67,9 @@ jobs:
     runs-on: ${{ matrix.system }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: python -m pip install . pytest
       - run: python -m pytest tests/systems/native

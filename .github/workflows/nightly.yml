@@ -18,6 +18,7 @@ jobs:
           - limits
           - unit
           - verdicts
+          - debian
           - properties
           - precompiled-cpp-1
           - precompiled-cpp-2
@@ -39,12 +40,15 @@ jobs:
       image: debian:12
       options: --privileged --init  # the strict sandbox needs namespaces
     steps:
-      - run: apt-get update -qq && apt-get install -y -qq bzip2 ca-certificates curl g++ git make python3-venv
-      - uses: actions/checkout@v5
-      - uses: mamba-org/setup-micromamba@v2
+      - run: apt-get update -qq && apt-get install -y -qq bzip2 ca-certificates curl git make
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: .ci/tools compilers
+      - run: |
+          python=$(.ci/tools python "$(cat .python-version)" /usr/local/lib/toolchains/python)
+          echo "PYTHON=$python" >>"$GITHUB_ENV"
       - run: .ci/tools programs /opt/programs && echo /opt/programs/bin >>"$GITHUB_PATH"
       - run: make nightly-${{ matrix.part }}
         timeout-minutes: 45
