@@ -47,7 +47,9 @@ SETTINGS = {
         "Further packages for [the image](container.md#the-image), separated by "
         "spaces, such as a plug-in or `npm:@openai/codex`."
     ),
-    "HALO_FORGE_BASE_IMAGE": _passed("The Debian image from which [the image](container.md#the-image) is built."),
+    "HALO_FORGE_BASE_IMAGE": _passed(
+        "The Debian image with Python from which [the image](container.md#the-image) is built."
+    ),
     "HALO_FORGE_BWRAP": _host_only(
         "The path of the bubblewrap program to use. If that program does not work, halo-forge does not "
         "fall back to another sandbox."
@@ -92,7 +94,9 @@ SETTINGS = {
         "A directory of the archives that [SWE-bench's builds](swe-bench.md#compiled-projects) "
         "would otherwise download."
     ),
-    "HALO_FORGE_CONDA_CHANNEL": _network("The URL of a mirror of conda-forge, for SWE-bench's environments."),
+    "HALO_FORGE_CONDA_CHANNEL": _network(
+        "The URL of a mirror of conda-forge, for SWE-bench's environments and the container's toolchains."
+    ),
     "HALO_FORGE_SWE_CACHE_GB": _passed(
         "The most gigabytes that SWE-bench's clones, environments and instances take in the cache; by default 30."
     ),

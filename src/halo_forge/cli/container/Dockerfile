@@ -3,7 +3,7 @@
 #
 # `--container` replaces the step with $PARTS by one step for each part that a command has needed.
 # The source comes last, so that an upgrade repeats only the last steps.
-ARG BASE_IMAGE=docker.io/library/debian:13-slim
+ARG BASE_IMAGE=docker.io/library/python:3.14-slim-trixie
 FROM $BASE_IMAGE
 
 ENV PATH=/opt/halo-forge/bin:$PATH:/opt/programs/bin LANG=C.UTF-8 PIP_NO_CACHE_DIR=1 XDG_CACHE_HOME=/var/cache/halo-forge

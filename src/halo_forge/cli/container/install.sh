@@ -1,6 +1,7 @@
 # Installs parts of the image. Each argument is a part's name, apt:PACKAGE, npm:PACKAGE, pipx:PACKAGE, or pip:REQUIREMENTS.
 set -eu
 cd /opt/source
+toolchains=/usr/local/lib/toolchains
 
 # Caches and logs may have the address of an index with its password, so none stays in the image.
 scratch=$(mktemp -d)
@@ -25,7 +26,7 @@ debian() {
 
 # An empty package brings the dependencies, so that a change of the source does not install them again.
 base() {
-    debian ca-certificates patch procps python3-venv
+    debian ca-certificates patch procps
     [ -z "${bundle:-}" ] || cat /etc/ssl/certs/ca-certificates.crt >>"$bundle"
     mkdir -p src/halo_forge
     echo '__version__ = "0"' >src/halo_forge/version.py
@@ -49,51 +50,88 @@ requirements() {
     (set -f && pip install $1) # several requirements are resolved together
 }
 
-# Agent programs need a newer Node.js than Debian's. It is not on PATH, so it changes no verdict.
-new_node() {
-    debian ripgrep
-    pip install --target "$scratch/rattler" py-rattler
-    PYTHONPATH=$scratch/rattler python - <<'END'
-import asyncio, os, rattler
+# Debian's toolchains are years behind their languages, so these come from conda-forge.
+from_conda() { # PREFIX PACKAGE...
+    [ -d "$scratch/rattler" ] || pip install --target "$scratch/rattler" py-rattler
+    RATTLER_CACHE_DIR=$scratch/conda PYTHONPATH=$scratch/rattler python - "$@" <<'END'
+import asyncio, os, rattler, sys
 
-async def main():
+async def main(prefix, *packages):
     channel = os.environ.get("HALO_FORGE_CONDA_CHANNEL") or "conda-forge"
-    records = await rattler.solve([channel], ["nodejs 24.*"], virtual_packages=rattler.VirtualPackage.detect())
-    await rattler.install(records, "/opt/node", show_progress=False)
+    records = await rattler.solve([channel], packages, virtual_packages=rattler.VirtualPackage.detect())
+    await rattler.install(records, prefix, show_progress=False)
 
-asyncio.run(main())
+asyncio.run(main(*sys.argv[1:]))
 os._exit(0)  # without waiting for rattler's threads
 END
-    rm -f /opt/node/conda-meta/*.json # they have the channel's address
+    rm -f "$1"/conda-meta/*.json # they have the channel's address
+}
+
+toolchain() { # "COMMAND..." PACKAGE...
+    commands=$1 prefix=$toolchains/${1%% *}
+    shift
+    [ -d "$prefix" ] || from_conda "$prefix" "$@"
+    for command in $commands; do
+        ln -sf "$prefix/bin/$command" /usr/local/bin
+    done
+}
+
+# By itself, conda-forge's GCC sees only its own old C library, and not Debian's headers and libraries.
+new_gcc() {
+    [ ! -d "$toolchains/gcc" ] || return 0
+    debian binutils libc6-dev
+    from_conda "$toolchains/gcc" "gcc 16.*" "gxx 16.*"
+    for command in gcc g++ cc c++; do
+        printf '#!/bin/sh\nexec %s --sysroot=/ "$@"\n' "$toolchains/gcc/bin/$command" >"/usr/local/bin/$command"
+        chmod +x "/usr/local/bin/$command"
+    done
+}
+
+new_node() {
+    toolchain "node npm npx" "nodejs 26.*"
 }
 
 node_program() {
-    [ -d /opt/node ] || new_node
-    PATH=/opt/node/bin:$PATH npm install --global --prefix /opt/programs "--allow-scripts=$(echo "$1" | sed -E 's/(.)@.*/\1/')" "$1"
-    for program in /opt/programs/bin/*; do
-        [ ! -f "$program" ] || sed -i --follow-symlinks -E '1s,^#!.*env (-S )?node,#!/opt/node/bin/node,' "$program"
-    done
+    debian ripgrep
+    new_node
+    npm install --global --prefix /opt/programs "--allow-scripts=$(echo "$1" | sed -E 's/(.)@.*/\1/')" "$1"
 }
 
 for part; do
     case $part in
     python) base ;;
-    cpp) debian g++ make libssl-dev libgmock-dev catch2 doctest-dev ;;
+    cpp)
+        new_gcc
+        debian make libssl-dev libgmock-dev catch2 doctest-dev
+        ;;
     clang) debian clang ;;
     mingw) debian g++-mingw-w64-x86-64-posix ;;
-    rust) debian rustc cargo ;;
-    go) debian golang-go gcc libc6-dev ;;
-    java) debian default-jdk-headless junit5 libassertj-core-java ;;
+    rust)
+        new_gcc
+        toolchain "rustc cargo rustdoc" rust
+        ;;
+    go)
+        new_gcc
+        toolchain "go gofmt" go-nocgo
+        printf '\nCGO_ENABLED=1\nCC=gcc\nCXX=g++\n' >>"$(go env GOROOT)/go.env" # for projects, as in Go's own build
+        ;;
+    java)
+        toolchain "javac java jar mvn" "openjdk 25.*" maven
+        debian junit5 libassertj-core-java
+        ;;
     node)
-        debian nodejs npm
-        npm install --global typescript @types/node jest@30 mocha@11 chai@6
+        new_node
+        npm install --global --prefix /usr/local typescript @types/node jest@30 mocha@12 chai@6
         ;;
     csharp) debian mono-mcs mono-runtime libmono-system-numerics4.0-cil ;;
     php) debian php-cli ;;
-    cmake) debian cmake make pkg-config python3-dev ;;
+    cmake)
+        toolchain "cmake ctest" "cmake 4.4.*"
+        debian make pkg-config
+        ;;
     git | postgresql | redis-server) debian "$part" ;;
-    pnpm) npm install --global pnpm@10 ;;
-    yarn) npm install --global yarn ;;
+    pnpm) npm install --global --prefix /usr/local pnpm@10 ;;
+    yarn) npm install --global --prefix /usr/local yarn ;;
     uv) pip install uv ;;
     llamacpp) pip install -r llamacpp.txt ;;
     mlflow | openvino | parquet | serve | swe-bench | tensorboard | trackio | train | wandb) requirements "halo-forge[$part]" ;;
