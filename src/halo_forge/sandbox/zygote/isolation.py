@@ -20,6 +20,7 @@ from __future__ import annotations
 import ctypes
 import os
 import resource
+import struct
 
 # Imported from `_signal`, because the `signal` module would create enums.
 from _signal import SIG_BLOCK, SIG_DFL, SIG_IGN, SIG_UNBLOCK, SIGCHLD  # type: ignore[import-not-found]
@@ -72,17 +73,15 @@ UNBLOCK_SIGNALS = _libc.sigprocmask, SIG_UNBLOCK, _all_signals, None
 _stack = ctypes.create_string_buffer(_STACK_BYTES)
 
 
-class _FilterProgram(ctypes.Structure):
-    """The kernel's ``struct sock_fprog``: the length and the address of a system-call filter's instructions."""
-
-    _fields_ = (("length", ctypes.c_ushort), ("instructions", ctypes.POINTER(ctypes.c_char)))
-
-
 def filter_argument(program: bytes) -> Any:
-    """A system-call filter (classic BPF) as the kernel takes it."""
-    buffer = ctypes.create_string_buffer(program, len(program))
-    instructions = ctypes.cast(buffer, ctypes.POINTER(ctypes.c_char))
-    return ctypes.byref(_FilterProgram(len(program) // _INSTRUCTION_BYTES, instructions))
+    """A system-call filter (classic BPF) as the kernel takes it: a ``struct sock_fprog``, followed by the instructions.
+
+    It is no `ctypes.Structure`, because defining one imports a module since Python 3.14, which forks would then have.
+    """
+    header = struct.Struct("HP")  # the number of instructions, and their address
+    buffer = ctypes.create_string_buffer(bytes(header.size) + program)
+    header.pack_into(buffer, 0, len(program) // _INSTRUCTION_BYTES, ctypes.addressof(buffer) + header.size)
+    return buffer
 
 
 def unmap_call(memory: ctypes.Array[Any]) -> tuple[Any, ...]:
