@@ -81,6 +81,7 @@ new_gcc() {
     [ ! -d "$toolchains/gcc" ] || return 0
     debian binutils libc6-dev
     from_conda "$toolchains/gcc" "gcc 16.*" "gxx 16.*"
+    rm -r "$toolchains"/gcc/*/sysroot
     for command in gcc g++ cc c++; do
         printf '#!/bin/sh\nexec %s --sysroot=/ "$@"\n' "$toolchains/gcc/bin/$command" >"/usr/local/bin/$command"
         chmod +x "/usr/local/bin/$command"
