@@ -263,7 +263,7 @@ def missing_build(extra: str) -> str | None:
     if extra not in _WITHOUT_BUILD:
         return None
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return f"{_WITHOUT_BUILD[extra]} has no build for Python {python}; install halo-forge[{extra}] with Python 3.14"
+    return f"{_WITHOUT_BUILD[extra]} has no build for Python {python}; install halo-forge with Python 3.14 instead"
 
 
 def pip_install(*arguments: str) -> str:

@@ -27,7 +27,7 @@ def test_pip_and_our_messages_refuse_the_same_extras(extra: str) -> None:
 
 def test_no_message_advises_an_installation_that_fails() -> None:
     require_versions("python 3.15")
-    with pytest.raises(UserError, match=r"Ray has no build for Python 3\.\d+; install halo-forge\[cluster\] with"):
+    with pytest.raises(UserError, match=r"Ray has no build for Python 3\.\d+; install halo-forge with Python"):
         import_ray_nodes()
     with pytest.raises(UserError, match=r"^--track trackio: trackio's orjson has no build"):
         check_trackers(["trackio"])
