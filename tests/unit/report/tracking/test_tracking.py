@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, missing_build
 from halo_forge.report.tracking.base import TRACKERS, TrackerRecord
 from halo_forge.report.tracking.logged import LoggedRecords
 from halo_forge.report.tracking.post import post
@@ -93,11 +93,12 @@ def test_unknown_trackers() -> None:
 
 
 def test_trackers_that_are_not_installed() -> None:
-    missing = [name for name in TRACKERS if find_spec(name) is None]
+    installable = [name for name in TRACKERS if missing_build(name) is None]
+    missing = [name for name in installable if find_spec(name) is None]
     if not missing:
         pytest.skip("all trackers are installed")
     with pytest.raises(UserError, match=re.escape(f"pip install 'halo-forge[{','.join(missing)}]'")):
-        check_trackers(TRACKERS)
+        check_trackers(installable)
 
 
 @needs_tensorboard
