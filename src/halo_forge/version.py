@@ -2,7 +2,7 @@
 
 __version__ = "1.8.0"
 
-JUDGE_REVISION = 20
+JUDGE_REVISION = 21
 """Is stored with each verdict. Raise it by one in every change that can give the same answer another verdict, and then
 run ``python -m tools.revision``. CONTRIBUTING.md has the rule."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -74,7 +75,8 @@ def test_only_what_needs_a_rare_library_is_linked_twice(
     if compiles == 1:
         (place,) = (Path(word.removeprefix("-B")) for word in quick.seen.argv if word.startswith("-B"))
         assert b"AS_NEEDED" not in (place / "libc.so").read_bytes()
-        assert (place / "collect2").resolve() == Path(shutil.which("ld") or "").resolve()
+        linker = subprocess.check_output(["gcc", "-print-prog-name=ld"], text=True).strip()
+        assert (place / "collect2").samefile(shutil.which(linker) or "")
 
 
 def build_headers(quick: Side, language: Language) -> None:
