@@ -11,7 +11,7 @@ endif
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-fast test-all test-container test-wine test-extended engines test-engines test-extras test-python test-servers test-upgrade test-vllm-cuda mutants lock check format docs site picture nightly clean
+.PHONY: demo test test-all test-container test-wine test-extended engines test-engines test-extras test-python test-servers test-upgrade test-vllm-cuda mutants lock check format docs site picture nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -29,8 +29,6 @@ PYTEST := $(BIN)/pytest $(PYTEST_OPTIONS)
 test: $(VENV)/installed-dev
 	@$(BIN)/python tests/support/weights.py
 	$(PYTEST) -m "not extended and not nightly"
-
-test-fast: test
 
 # All but the nightly tests. The engines come last, because some tests need them to be absent.
 test-all: test test-extended test-engines
@@ -76,10 +74,10 @@ test-wine: | $(BIN)/pip
 	@$(PIP) install -qq uv
 	PATH="$(abspath $(BIN)):$$PATH" tools/wine/run $(VENV)/wine
 
-# What an upgrade changes for users' scripts: make test-upgrade OLD=COMMIT. NEW=COMMIT replaces this checkout.
+# What an upgrade from the last release changes for users' scripts. NEW=COMMIT replaces this checkout.
 test-upgrade: $(VENV)/installed-dev
 	@$(PIP) install -qq uv
-	PYTHONPATH=tests $(BIN)/python -m tools.upgrade $(or $(OLD),$(error give the earlier release: OLD=COMMIT)) $(NEW)
+	PYTHONPATH=tests $(BIN)/python -m tools.upgrade $(NEW)
 
 # Each extra with the newest packages, as users get it. EXTRAS="openvino train" chooses some.
 test-extras:

@@ -49,6 +49,9 @@ jobs:
     steps:
       - run: apt-get update -qq && apt-get install -y -qq bzip2 ca-certificates curl git make
       - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0  # a test reads the manual of the last release
+      - run: git config --global safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

@@ -11,7 +11,6 @@ from pkgutil import resolve_name
 import pytest
 
 import halo_forge
-from halo_forge import _compat
 
 pytestmark = pytest.mark.slow
 
@@ -27,12 +26,10 @@ EXTRAS = ("torch", "transformers", "ray", "inspect_ai", "nemo_gym", "fastapi", "
 @pytest.fixture(scope="module")
 def texts() -> list[str]:
     files = [*SOURCE.rglob("*.py"), *SOURCE.rglob("*.sh"), SOURCE.parents[1] / "pyproject.toml"]
-    return [file.read_text() for file in files if SOURCE / "_compat" not in file.parents]
+    return [file.read_text() for file in files]
 
 
 def is_found(name: str) -> bool:
-    if _compat.current_name(name) != name:
-        return False  # it would work, but only through `_compat`
     digits = sys.get_int_max_str_digits()
     try:
         resolve_name(name if ":" in name else _with_colon(name))

@@ -1,4 +1,4 @@
-"""python -m tools.upgrade OLD [NEW]: installs these commits, and compares them. NEW defaults to this environment.
+"""python -m tools.upgrade [NEW]: installs the last release, and compares it with the commit NEW or this environment.
 
 It prints every difference. The exit status is 1 unless ``announced.toml`` and the changelog have each of them.
 """
@@ -10,9 +10,10 @@ import subprocess
 import sys
 import tempfile
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 from tools.upgrade.scenarios import SCENARIOS, Facts, Version
 
@@ -50,10 +51,8 @@ def facts_of(name: str, environment: Path, older: Path) -> Facts:
         return SCENARIOS[name](Version(environment, Path(folder)), Version(older, Path(folder)))
 
 
-def announced_since(commit: str, changelog: str) -> Facts:
+def announced_in(changelog: str, groups: Iterable[Mapping[str, Any]]) -> Facts:
     """The intended new value of each "scenario: fact" that the text of the changelog announces."""
-    releases = tomllib.loads(Path(__file__).with_name("announced.toml").read_text())
-    groups = [group for start, listed in releases.items() if commit.startswith(start) for group in listed]
     text = " ".join(changelog.split())
     return {fact: value for group in groups if group["changelog"] in text for fact, value in group["now"].items()}
 
@@ -68,13 +67,13 @@ def differences(name: str, before: Facts, after: Facts, announced: Facts) -> Ite
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("old", type=install)
     parser.add_argument("new", type=install, nargs="?", default=Path(sys.prefix))
     parser.add_argument("--only", default="", metavar="TEXT", help="run the scenarios with this in their names")
     arguments = parser.parse_args()
 
-    old, new = arguments.old, arguments.new
-    announced = announced_since(old.name, (ROOT / "CHANGELOG.md").read_text())
+    intended = tomllib.loads(Path(__file__).with_name("announced.toml").read_text())
+    old, new = install(intended["release"]), arguments.new
+    announced = announced_in((ROOT / "CHANGELOG.md").read_text(), intended.get("changes", ()))
 
     def compare(name: str) -> list[tuple[str, bool]]:
         return list(differences(name, facts_of(name, old, old), facts_of(name, new, old), announced))

@@ -9,7 +9,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 ANSWER_TOKENS = 4096  # the default of --max-tokens
-FORMER_DEFAULT_TOKENS = 512  # its default up to version 1.2
 USUAL_ANSWER_TOKENS = 512  # for estimates: most answers are shorter, apart from their thinking
 
 

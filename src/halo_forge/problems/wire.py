@@ -1,7 +1,6 @@
 """Converts a problem to and from the JSON that a run sends to a judge server's ``/verdicts``. It reads no file.
 
-This wire format must stay compatible with released servers and clients, so it differs from `Problem`: newer fields
-are omitted when unused, and a SWE-bench instance is sent as a key of an otherwise empty project.
+Both sides have the same version of halo-forge, which the run checks first, so this form is free to change.
 """
 
 from __future__ import annotations
@@ -10,12 +9,12 @@ import base64
 import dataclasses
 from dataclasses import asdict, replace
 
-from pydantic import Base64Bytes, BaseModel, ConfigDict, field_validator
+from pydantic import Base64Bytes, BaseModel, ConfigDict
 
 from halo_forge.errors import JudgeError, UserError
 from halo_forge.types import JSONObject, Problem
 from halo_forge.types.problem_fields import Sent, use_of
-from halo_forge.types.project import Project, Roles, Tree, is_safe_relative_path
+from halo_forge.types.project import Project, Tree, is_safe_relative_path
 from halo_forge.verifiers.python.harness import with_harness
 from halo_forge.verifiers.readings import may_take_other_language
 
@@ -25,37 +24,29 @@ def to_wire(problem: Problem) -> JSONObject:
     if problem.own_work is not None:
         raise JudgeError("no judge server knows this kind of task; judge it here, or on a Ray cluster")
 
-    project = problem.project or Project(Tree(), editable=(), test="")
-    # JSON has no bytes, so the trees are emptied. The files follow in Base64; only an agent needs the earlier tests.
-    commit = None if project.commit is None else replace(project.commit, earlier_tests=Tree())
     sent = replace(
         with_harness(problem),
-        project=replace(project, tree=Tree(), commit=commit),
+        project=None if problem.project is None else _without_trees(problem.project),
         prompt_is_code=problem.prompt_starts_program,  # a judge does not care how that is known
         language_is_inferred=may_take_other_language(problem),
     )
     values = asdict(sent)
-    fields = {one.name: values[one.name] for one in dataclasses.fields(Problem) if _is_sent(one, sent)}
-    if not problem.is_tree:
-        return {"problem": fields | {"project": None}}
+    fields = {one.name: values[one.name] for one in dataclasses.fields(Problem) if use_of(one).sent is Sent.YES}
+    if problem.project is None:
+        return {"problem": fields}
 
-    fields["project"] |= {"tree": {}, "instance": values["instance"]}
-    if commit is None:
-        del fields["project"]["commit"]
-    else:
+    tree = problem.project.tree
+    files = {path: base64.b64encode(content).decode() for path, content in tree.files.items()}
+    fields["project"]["tree"] = {}
+    if problem.project.commit is not None:
         fields["project"]["commit"]["earlier_tests"] = {}
-        if commit.roles == Roles():
-            del fields["project"]["commit"]["roles"]
-        for name in ("variables", "tests_to_fix", "packages", "databases"):
-            if not getattr(commit, name):
-                del fields["project"]["commit"][name]
-    files = {path: base64.b64encode(content).decode() for path, content in project.tree.files.items()}
-    return {"problem": fields, "tree": files, "executable": sorted(project.tree.executable)}
+    return {"problem": fields, "tree": files, "executable": sorted(tree.executable)}
 
 
-def _is_sent(one: dataclasses.Field[object], problem: Problem) -> bool:
-    sent = use_of(one).sent
-    return sent is Sent.ALWAYS or (sent is Sent.IF_SET and getattr(problem, one.name) != one.default)
+def _without_trees(project: Project) -> Project:
+    """JSON has no bytes, so the project's files follow in Base64. Only an agent needs a commit's earlier tests."""
+    commit = None if project.commit is None else replace(project.commit, earlier_tests=Tree())
+    return replace(project, tree=Tree(), commit=commit)
 
 
 class WireProblem(BaseModel):
@@ -66,13 +57,6 @@ class WireProblem(BaseModel):
     problem: Problem
     tree: dict[str, Base64Bytes] = {}
     executable: frozenset[str] = frozenset()
-
-    @field_validator("problem", mode="before")
-    @classmethod
-    def _with_instance_on_its_own(cls, fields: object) -> object:
-        if isinstance(fields, dict) and isinstance(project := fields.get("project"), dict) and project.get("instance"):
-            return fields | {"project": None, "instance": project["instance"]}
-        return fields
 
     def whole_problem(self) -> Problem:
         """The problem with its project's files put back. Raises `UserError` if a path leads out of the project."""

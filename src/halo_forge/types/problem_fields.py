@@ -29,11 +29,10 @@ class Decides(Enum):
 
 
 class Sent(Enum):
-    """Whether a judge server gets a field. Released servers lack newer ones, so a new field is `NO` or `IF_SET`."""
+    """Whether a judge server gets a field."""
 
     NO = auto()
-    ALWAYS = auto()
-    IF_SET = auto()
+    YES = auto()
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""A problem reaches a judge server whole, in the form that released servers read."""
+"""A problem reaches a judge server whole."""
 
 from __future__ import annotations
 
@@ -23,8 +23,5 @@ def test_a_problem_is_read_as_it_was_written(problem: Problem) -> None:
     assert WireProblem.model_validate_json(json.dumps(to_wire(problem))).whole_problem() == problem
 
 
-def test_an_instance_keeps_its_released_form_and_hash() -> None:
-    sent = to_wire(PROBLEMS["instance"])["problem"]
-    assert not {"instance", "own_work"} & sent.keys()
-    assert (sent["project"]["instance"]["repository"], sent["project"]["editable"]) == ("a/b", ())
+def test_an_instance_keeps_its_hash() -> None:
     assert PROBLEMS["instance"].hash == "807474b63b36690e"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -88,9 +87,6 @@ def test_a_run_is_running_then_stopped_then_finished(store: RunStore) -> None:
     assert state_of(store.files) is RunState.RUNNING
     store.close()
     assert state_of(store.files) is RunState.STOPPED
-    with store.files.run.open() as file:  # the only lock of earlier releases
-        fcntl.flock(file, fcntl.LOCK_EX)
-        assert state_of(store.files) is RunState.RUNNING
     with RunStore.open(store.files.result, store.identity) as again:
         again.write_result({})
         assert state_of(store.files) is None

@@ -45,9 +45,9 @@ def test_an_agents_identity_is_stored_as_it_was_released() -> None:
     )
 
 
-def test_a_plug_in_may_state_its_capabilities_under_their_released_names() -> None:
+def test_a_plug_in_may_state_its_capabilities_as_agent_support() -> None:
     class PlugIn(FunctionEngine):
-        agent_support = base.AgentSupport(lanes=7, context=99)  # type: ignore[operator]
+        agent_support = base.Capabilities(lanes=7, context=99)
 
     assert base.capabilities(PlugIn(str, base.SamplingSettings(), "plug-in")) == base.Capabilities(7, 99)
 

@@ -62,10 +62,10 @@ def test_a_field_that_declares_nothing_is_refused() -> None:
         use_of(fields(Later)[-1])
 
 
-def test_a_judge_server_gets_an_optional_field_only_if_it_is_set() -> None:
-    always = {field.name for field in fields(Problem) if use_of(field).sent is Sent.ALWAYS}
-    assert to_wire(PLAIN)["problem"].keys() == always
-    assert to_wire(replace(PLAIN, needs_main=False, group="g"))["problem"].keys() == always | {"needs_main"}
+def test_a_judge_server_gets_the_fields_that_are_declared_for_it() -> None:
+    sent = to_wire(replace(PLAIN, needs_main=False, group="g"))["problem"]
+    assert sent.keys() == {field.name for field in fields(Problem) if use_of(field).sent is Sent.YES}
+    assert (sent["needs_main"], "group" in sent) == (False, False)
 
 
 def kinds_in(file: Path) -> Iterator[str]:

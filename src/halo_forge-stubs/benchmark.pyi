@@ -1,1 +1,0 @@
-from halo_forge._compat.benchmark import *

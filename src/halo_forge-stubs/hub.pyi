@@ -1,1 +1,0 @@
-from halo_forge._util.hub_errors import *

@@ -1,1 +1,0 @@
-from halo_forge.results.schema import *

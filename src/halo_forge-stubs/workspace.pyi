@@ -1,1 +1,0 @@
-from halo_forge.judge.workspace import *
