@@ -16,7 +16,6 @@ import pytest
 import typer
 
 from halo_forge.cli.app import app
-from halo_forge.cli.variables import SECTIONS
 
 ROOT = Path(__file__).parents[2]
 PAGES = ("README.md", "docs/guide/*.md", "docs/reference/*.md", "examples/*.py")
@@ -87,7 +86,9 @@ def test_the_commands_have_their_options(manual: dict[str, str]) -> None:
         assert set(re.findall(r"(?<![\w-])--[a-z][a-z0-9-]*", first_cells)) <= options, name
 
 
-def test_the_environment_variables_are_known(manual: dict[str, str]) -> None:
+def test_the_environment_variables_are_used(manual: dict[str, str]) -> None:
     shown = set(re.findall(r"^\| `(HALO_FORGE_\w+)`", manual["docs/reference/environment.md"], re.M))
     assert "HALO_FORGE_SANDBOX" in shown
-    assert shown <= {name for variables in SECTIONS.values() for name in variables}
+
+    source = "".join(file.read_text() for file in (ROOT / "src").rglob("*.py") if file.name != "variables.py")
+    assert sorted(name for name in shown if name not in source) == []
