@@ -22,9 +22,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from pydantic_core import from_json
-
 from halo_forge._util import spreadsheets, tables
+from halo_forge._util.decoding import NUL_MESSAGE, decode
 from halo_forge._util.json_errors import describe_json_error, trailing_comma
 from halo_forge._util.records import Item as Item
 from halo_forge._util.records import Record as Record  # re-exported, because every reader needs these too
@@ -32,7 +31,7 @@ from halo_forge._util.records import Source as Source
 from halo_forge.errors import UserError, closest, json_type, os_errors, quote_path
 
 GZIP_MAGIC = b"\x1f\x8b"
-UTF_16_MARKS = (b"\xff\xfe", b"\xfe\xff")
+_UTF_16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 _UNSUPPORTED_FORMATS = {  # by the first bytes
     b"\xd0\xcf\x11\xe0": "an old or encrypted spreadsheet; save it as .xlsx or CSV",
     b"\x28\xb5\x2f\xfd": "compressed with zstd; unpack it, or use gzip",
@@ -60,7 +59,7 @@ def open_file(
         if magic.startswith(GZIP_MAGIC):
             yield gzip.GzipFile(fileobj=stream, mode="rb")
         else:
-            yield _Utf16Reader(stream) if magic.startswith(UTF_16_MARKS) else stream
+            yield _Utf16Reader(stream) if magic.startswith(_UTF_16_MARKS) else stream
 
 
 class _Utf16Reader:
@@ -242,7 +241,7 @@ def _numbered_lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, b
 
 
 def read_text(stream: ByteStream, source: Source) -> str:
-    """The whole of `stream` as text, with its line endings unchanged."""
+    """The whole of `stream` as text, without a byte order mark and with its line endings unchanged."""
     raw = _read(stream.read, MAX_LINE_BYTES + 1, source)
     if len(raw) > MAX_LINE_BYTES:
         raise source.invalid(f"longer than {MAX_LINE_BYTES // 1024**2} MB; name another file")
@@ -253,7 +252,7 @@ def read_toml(path: str, manual: str) -> dict[str, Any]:
     """Parse a user's TOML file. Errors name the command `manual`, which prints an example."""
     source = Source(path, UserError)
     with open_file(path, source, wanted="a TOML file", extension=".toml") as stream:
-        text = read_text(stream, source).removeprefix("\ufeff")
+        text = read_text(stream, source)
     try:
         return tomllib.loads(text)
     except (tomllib.TOMLDecodeError, RecursionError) as error:
@@ -264,7 +263,7 @@ def read_document(stream: ByteStream, source: Source) -> Any:
     """The one value of a file in YAML, TOML or JSON, as its extension says."""
     if source.name.endswith(".toml"):
         return read_toml(source.name, "halo-forge manual formats")
-    text = read_text(stream, source).removeprefix("\ufeff")
+    text = read_text(stream, source)
     return _parse_yaml(text, source) if _YAML_EXTENSION.search(source.name) else _parse_json(text, source)[0]
 
 
@@ -300,19 +299,18 @@ def _read(read: Callable[[int], bytes], size: int, source: Source, line_number: 
 
 
 def _decode(raw: bytes, source: Source, line_number: int | None = None) -> str:
+    if b"\0" in raw:  # `open_file` has converted a file that is all UTF-16
+        raise source.invalid(NUL_MESSAGE, line_number)
     try:
-        return raw.decode("utf-8")
+        return decode(raw)
     except UnicodeDecodeError as error:
-        message = f"not UTF-8 (byte {error.start + 1} is 0x{raw[error.start]:02x}); save the file as UTF-8"
+        message = f"not UTF-8 (byte {error.start + 1} is 0x{error.object[error.start]:02x}); save the file as UTF-8"
         raise source.invalid(message, line_number) from None
 
 
 def _parse_json(text: str, source: Source, line_number: int | None = None) -> tuple[Any, bool]:
     """The value of one line of JSON, or of a whole file without `line_number`, and whether it has NaN or Infinity."""
-    try:
-        return from_json(text, allow_inf_nan=False), False  # several times as fast as json.loads
-    except ValueError:  # also for lone surrogates, NaN and very deep nesting, which json.loads may accept
-        constants: list[str] = []  # "NaN", "Infinity" or "-Infinity"
+    constants: list[str] = []  # "NaN", "Infinity" or "-Infinity"
 
     def record_constant(name: str) -> float:
         constants.append(name)

@@ -169,7 +169,7 @@ def _content(path: Path, source: Source, *, is_data: bool) -> Any:
     with nullcontext() if is_text else suppress(UserError), open_file(str(path), source) as stream:
         if is_data and path.suffix in _DATA_EXTENSIONS:
             return read_document(stream, source)
-        return read_text(stream, source).removeprefix("\ufeff").replace("\r\n", "\n")
+        return read_text(stream, source).replace("\r\n", "\n")
     return None
 
 

@@ -101,7 +101,7 @@ def with_edits(chosen: ProblemSet) -> ProblemSet:
 
 def _read(source: Source) -> Iterator[_Edit]:
     with open_file(source.name, source, wanted="a file with an edit a line", extension=".txt") as stream:
-        lines = read_text(stream, source).removeprefix("\ufeff").splitlines()
+        lines = read_text(stream, source).splitlines()
 
     for number, line in enumerate(map(str.strip, lines), 1):
         if not line or line.startswith("#"):

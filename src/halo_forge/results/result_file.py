@@ -17,6 +17,7 @@ from typing import TypeGuard
 
 from pydantic import ValidationError
 
+from halo_forge._util.decoding import decode
 from halo_forge._util.files import ByteStream, Record, Source, read_records, stem
 from halo_forge._util.json_errors import describe_json_error, trailing_comma
 from halo_forge._util.privacy import without_home
@@ -53,7 +54,7 @@ def is_result(data: JSONObject) -> bool:
 
 def looks_like_result(raw: bytes) -> bool:
     """Whether a file that was found in a folder is a result. Most other files are rejected without parsing them."""
-    if f'"{_RESULT_KEY}"' not in _as_text(raw):
+    if f'"{_RESULT_KEY}"' not in decode(raw, "replace"):
         return False
     try:
         data = json.loads(raw)
@@ -68,19 +69,15 @@ def starts_like_result(path: Path) -> bool:
         if not path.is_file():
             return False
         with path.open("rb") as file:
-            return _RESULT_HEAD.match(_as_text(file.read(_HEAD_BYTES))) is not None
+            return _RESULT_HEAD.match(decode(file.read(_HEAD_BYTES), "replace")) is not None
     except OSError:
         return False
-
-
-def _as_text(raw: bytes) -> str:
-    return raw.decode(json.detect_encoding(raw), "replace")  # PowerShell saves UTF-16
 
 
 def parse_object(text: str, source: Source) -> JSONObject:
     """Parse the text of a file, which has to be a JSON object."""
     try:
-        data = json.loads(text.removeprefix("\ufeff"))
+        data = json.loads(text)
     except (ValueError, RecursionError) as error:
         advice = "name a result file of halo-forge, or a NAME_results.jsonl"
         if isinstance(error, json.JSONDecodeError) and trailing_comma(error) is not None:

@@ -148,7 +148,7 @@ def read_ids(file: str | Path | None, option: str = "--only") -> list[str] | Non
         return None
     source = Source(f"{option} {file}", ProblemFileError)
     with open_file(str(file), source, wanted="a file with an id a line", extension=".txt") as stream:
-        lines = read_text(stream, source).removeprefix("\ufeff").splitlines()
+        lines = read_text(stream, source).splitlines()
     return [line for line in lines if line.strip()]  # not stripped: an id may start with a space
 
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import difflib
 from importlib.metadata import EntryPoint, entry_points
 
-from halo_forge.errors import ToolchainError
+from halo_forge.errors import ToolchainError, closest
 
 BUILT_IN_NAMES = (
     "auto", "bash", "cargo", "clang", "custom", "gcc", "go", "java", "mingw", "mono", "node", "php", "python", "rustc",
@@ -26,6 +25,6 @@ def require_verifier(name: str) -> None:
     """Raise `ToolchainError` unless a verifier has this name."""
     if name in verifier_names():
         return
-    suggestions = difflib.get_close_matches(name, verifier_names(), n=1)
-    hint = f"did you mean '{suggestions[0]}'? " if suggestions else ""
+    suggestion = closest(name, verifier_names())
+    hint = "" if suggestion is None else f"did you mean '{suggestion}'? "
     raise ToolchainError(f"unknown verifier '{name}': {hint}there are {', '.join(verifier_names())}")

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from halo_forge._util import files as problem_files
+from halo_forge._util.decoding import NUL_MESSAGE
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.types import (
@@ -307,6 +308,7 @@ BAD_BYTES = [
     (b'{"prompt": "p", "x": NaN}', "1: a number that JSON does not have (NaN, Infinity) or that is far too long;"),
     (b'{"prompt": "p", "x": ' + b"1" * 5000 + b"}", "1: a number that JSON does not have (NaN, Infinity) or that is"),
     (b'{"prompt": "p", "x": ' + b"[" * 100_000, "1: JSON that is nested too deeply; make it flatter"),
+    (b'{"prompt": "a"}\n' + '{"prompt": "b"}\r\n'.encode("utf-16-le"), f"2: {NUL_MESSAGE}"),
     (b'{"prompt": "\xe9"}', "1: not UTF-8 (byte 13 is 0xe9); save the file as UTF-8"),
     ('{"prompt": "ß"}'.encode("cp1252"), "1: not UTF-8 (byte 13 is 0xdf); save the file as UTF-8"),
     (b'{"prompt": "p", "id": "a"}\n\n{"prompt": "q", "id": "a"}', "3: the id 'a' is that of line 1 too; make it"),

@@ -195,3 +195,19 @@ def test_python_2_is_named_and_not_run(tmp_path: Path, source: str) -> None:
     assert read(tmp_path, {"submissions/accepted/a.py": source}).submissions[0].language is None
     with pytest.raises(ProblemFileError, match="is in Python 2"):
         read(tmp_path, {"problem.yaml": "validation: custom", "output_validators/v/v.py": source})
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
+def test_a_package_that_was_saved_on_windows_is_the_same_problem(tmp_path: Path, encoding: str) -> None:
+    clean = read(tmp_path, {})
+    for file in filter(Path.is_file, tmp_path.rglob("*")):
+        file.write_bytes(file.read_text().encode(encoding))
+    assert load_problems(str(tmp_path)).problems[0] == clean
+
+
+def test_a_line_that_powershell_has_appended_is_named(tmp_path: Path) -> None:
+    read(tmp_path, {})
+    with next(tmp_path.rglob("*.ans")).open("ab") as answer:
+        answer.write("5\r\n".encode("utf-16-le"))
+    with pytest.raises(ProblemFileError, match=r"\.ans: it has NUL bytes"):
+        load_problems(str(tmp_path))

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from halo_forge._util.decoding import decode
 from halo_forge._util.loader_names import is_loader, without_function
 from halo_forge.cli.roles import Role
 from halo_forge.cli.variables import Entry, variables_set
@@ -157,7 +158,7 @@ class _Finder:
 
         with suppress(OSError, UserError):  # the command says what is wrong with the file
             if mark == "@":
-                self.add_servers(path.read_text(errors="replace").replace("\0", ""))  # PowerShell saves UTF-16
+                self.add_servers(decode(path.read_bytes(), "replace"))
             elif role is Role.TOML and not self.folder:
                 self._add_toml(path)
 

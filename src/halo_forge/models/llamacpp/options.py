@@ -10,6 +10,7 @@ from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.decoding import decode
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import ModelError, did_you_mean, quote
 from halo_forge.host import local_path
@@ -112,7 +113,7 @@ class LlamaOptions:
     @property
     def template(self) -> str | None:
         """The text of `chat_template`."""
-        return None if self.chat_template is None else self.chat_template.read_text("utf-8")
+        return None if self.chat_template is None else decode(self.chat_template.read_bytes()).replace("\r\n", "\n")
 
 
 def is_for_devices(name: str) -> bool:

@@ -145,7 +145,7 @@ def read_urls(value: str, option: str) -> list[str]:
         source = Source(f"{option} {value}", ModelError)
         path = os.path.expanduser(local_path(value.removeprefix("@")))  # a shell does not expand @~/servers.txt
         with open_file(path, source, wanted="a file with a server's address on each line", extension=".txt") as stream:
-            urls = [line.strip() for line in read_text(stream, source).removeprefix("\ufeff").splitlines()]
+            urls = [line.strip() for line in read_text(stream, source).splitlines()]
         urls = [line for line in urls if line]
         if not urls:
             raise source.invalid(f"it is empty; {format_hint} on each line")

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
+from halo_forge._util.decoding import decode
 from halo_forge.errors import quote
 from halo_forge.problems.projects.tree import LEFT_OUT, read_tree
 from halo_forge.types.languages import NAMES, Language
@@ -83,7 +84,7 @@ class Exercise:
 
 
 def _text(tree: Tree, path: str) -> str:
-    return tree.files.get(path, b"").decode("utf-8-sig", "replace").replace("\r\n", "\n")
+    return decode(tree.files.get(path, b""), "replace").replace("\r\n", "\n")
 
 
 def _with_local_imports(example: str, text: str) -> str:

@@ -62,7 +62,7 @@ def _group_cases(package: Package, group: Path, inherited: JSONObject) -> Iterat
 
 def _text(package: Package, path: Path) -> str:
     try:
-        return package.read(path).decode()
+        return package.exact_text(path)
     except UnicodeDecodeError:
         raise PackageError(f"{package.name(path)} is not UTF-8, and binary test data are not supported") from None
 

@@ -8,6 +8,7 @@ import re
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.decoding import NUL_MESSAGE, decode
 from halo_forge.errors import first_line
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import JSONObject, LimitOverrides
@@ -60,13 +61,19 @@ class Package:
         except OSError as error:
             raise PackageError(f"{self.name(path)} can't be read: {error.strerror}") from error
 
+    def exact_text(self, path: Path) -> str:
+        """The text of a file with its own line endings. Raises `UnicodeDecodeError` if it is not Unicode."""
+        text = decode(self.read(path))
+        if "\0" in text:
+            raise PackageError(f"{self.name(path)}: {NUL_MESSAGE}")
+        return text
+
     def plain_text(self, path: Path) -> str:
-        """The text of a source file or a statement, decoded as UTF-8 or, for old packages, as Latin-1."""
-        content = self.read(path)
+        """The text of a source file or a statement. Those of old packages may be Latin-1."""
         try:
-            text = content.decode("utf-8-sig")
+            text = self.exact_text(path)
         except UnicodeDecodeError:
-            text = content.decode("latin-1")
+            text = self.read(path).decode("latin-1")
         return text.replace("\r\n", "\n")
 
     def text(self, path: Path) -> str:

@@ -12,7 +12,7 @@ import threading
 from collections.abc import Iterator
 from dataclasses import replace
 
-from halo_forge._util.files import UTF_16_MARKS
+from halo_forge._util.decoding import decode
 from halo_forge.errors import first_few
 from halo_forge.solvers.conversation import conversation
 from halo_forge.solvers.episodes.parallel import Ask, Play
@@ -70,7 +70,7 @@ def _to_read(added: Tree) -> Iterator[str]:
 def _lines_of(content: bytes) -> list[str]:
     """The lines to look for; none in a binary file. Programs list a skill's front matter even if it is never used."""
     # Windows PowerShell saves UTF-16. A program that takes it for UTF-8 sends no readable text.
-    text = content.decode("utf-16" if content.startswith(UTF_16_MARKS) else "utf-8-sig", errors="replace")
+    text = decode(content, "replace")
     if "\0" in text:
         return []
 

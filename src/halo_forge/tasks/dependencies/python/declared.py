@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import json
 import posixpath
 import re
@@ -13,6 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
 
+from halo_forge._util.decoding import decode
 from halo_forge.errors import os_errors, quote, quote_path
 from halo_forge.tasks.dependencies.indexes import Index, pip_indexes, poetry_and_pdm_indexes, uv_indexes
 from halo_forge.tasks.dependencies.installed.base import version_numbers
@@ -94,7 +94,7 @@ def python_requirements(tree: Tree, directory: str) -> Requirements:
 
     for path in (prefix + name for prefix in prefixes for name in _PYTHON_LOCKS):
         with suppress(*_MALFORMED):
-            text = tree.files[path].decode("utf-8-sig")
+            text = decode(tree.files[path])
             locked = _locked_by_pipenv(text) if path.endswith("Pipfile.lock") else _locked(text, indexes)
             # The other lock files name the index of each package.
             return _requirements(locked, indexes if path.endswith("pdm.lock") else (), is_locked=True)
@@ -241,6 +241,4 @@ def python_versions(tree: Tree, directory: str) -> dict[str, str]:
 
 
 def _text(tree: Tree, path: str) -> str:
-    content = tree.files.get(path, b"")
-    is_utf16 = content.startswith(codecs.BOM_UTF16_LE)  # as PowerShell saves the output of pip freeze
-    return content.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
+    return decode(tree.files.get(path, b""), "replace")
