@@ -12,7 +12,7 @@ from unittest import mock
 
 import pytest
 
-from halo_forge.models import registry, sizing
+from halo_forge.models import gpu_memory, registry
 from halo_forge.models.base import Placement, SamplingSettings, capabilities
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp import LlamaCppEngine, kv_cache, library, program
@@ -97,10 +97,10 @@ def test_the_page_cache_is_free_for_a_gpu_that_shares_main_memory(
     available: int, reserved: int, expected: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The driver reports 1 of 8 GiB as free. Without any available main memory, it has a part of its own."""
-    monkeypatch.setattr(sizing, "free_memory", lambda: available * GIBIBYTE)
-    monkeypatch.setattr(sizing, "_UNIFIED_LIMIT", 100)  # whatever this machine has
+    monkeypatch.setattr(gpu_memory, "free_memory", lambda: available * GIBIBYTE)
+    monkeypatch.setattr(gpu_memory, "_UNIFIED_LIMIT", 100)  # whatever this machine has
     monkeypatch.setattr("torch.cuda.memory_reserved", lambda: reserved * GIBIBYTE)
-    assert sizing.free_gpu_memory() == expected * GIBIBYTE
+    assert gpu_memory.free_gpu_memory() == expected * GIBIBYTE
 
 
 class ShortOfMemory:

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from statistics import fmean
 
-from halo_forge.comparison.margin import grouped_interval
+from halo_forge.comparison.statistics import grouped_interval
 from halo_forge.metrics import pass_at_k
 from halo_forge.results.schema import FeedbackGain, MeanTokens, ProblemCount, Result, group_names
 from halo_forge.results.tries import counts_after

@@ -17,7 +17,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from halo_forge.comparison.power import fewest_differing, power, smallest_sufficient
-from halo_forge.comparison.statistics import group_means
 from halo_forge.comparison.types import ALPHA, Pair
 
 _NEAR_0 = 1e-9  # a bound that only just excludes 0
@@ -41,12 +40,6 @@ def with_sign(sign: float, low: float, high: float) -> tuple[float, float]:
     if sign == 0:
         return min(low, 0.0), max(high, 0.0)
     return (max(low, _NEAR_0), high) if sign > 0 else (low, min(high, -_NEAR_0))
-
-
-def grouped_interval(gaps: Sequence[float], groups: Sequence[str] | None, alpha: float = ALPHA) -> tuple[float, float]:
-    """`margin_interval` where the problems of one group are one observation."""
-    low, high = margin_interval(group_means(gaps, groups), alpha)
-    return min(low, fmean(gaps)), max(high, fmean(gaps))  # groups of different sizes have another mean
 
 
 def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = ALPHA) -> int | None:

@@ -198,6 +198,14 @@ def group_means(gaps: Sequence[float], groups: Sequence[Hashable] | None) -> lis
     return [fmean(members) for members in by_group(gaps, groups)]
 
 
+def grouped_interval(gaps: Sequence[float], groups: Sequence[str] | None, alpha: float = ALPHA) -> tuple[float, float]:
+    """`margin_interval` where the problems of one group are one observation."""
+    from halo_forge.comparison.margin import margin_interval  # imports numpy
+
+    low, high = margin_interval(group_means(gaps, groups), alpha)
+    return min(low, fmean(gaps)), max(high, fmean(gaps))  # groups of different sizes have another mean
+
+
 def holm(p_values: Sequence[float], untested: int = 0) -> list[float]:
     """Apply Holm's correction for multiple tests to the p-values, keeping their order. A single one is unchanged.
 

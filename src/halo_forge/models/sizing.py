@@ -6,7 +6,6 @@ import os
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from halo_forge.errors import ModelError, convert_errors
 from halo_forge.host import own_command
@@ -14,12 +13,12 @@ from halo_forge.models import hub
 from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.description import ModelDescription
 from halo_forge.models.directories import MODEL_FILE, Checkpoint
+from halo_forge.models.gpu_memory import card_memory
 from halo_forge.models.layout import Card, EngineChoice, Machine, sampling_shortage
 from halo_forge.models.packages import not_installed
 from halo_forge.sandbox.cgroups import free_memory
 
 _FIRST_WITH_BFLOAT16 = 8  # as a major compute capability
-_UNIFIED_LIMIT = 0.9  # of main memory, for a GPU that shares it. The system and the judge need the rest
 _WSL_DRIVER = "/dev/dxg"  # it lends main memory to a full card
 
 
@@ -30,28 +29,8 @@ def this_machine() -> Machine:
     from halo_forge.models.transformers.load import has_fast_bfloat16
 
     found = map(torch.cuda.get_device_properties, range(torch.cuda.device_count() if torch.cuda.is_available() else 0))
-    cards = tuple(Card(_card_memory(card), card.major >= _FIRST_WITH_BFLOAT16) for card in found)
+    cards = tuple(Card(card_memory(card), card.major >= _FIRST_WITH_BFLOAT16) for card in found)
     return Machine(cards, free_memory(), has_fast_bfloat16("cpu"))
-
-
-def _card_memory(card: Any) -> int:
-    """An integrated GPU that reports more than main memory has its own part, which the BIOS has set aside."""
-    main_memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    shares = getattr(card, "is_integrated", False) and card.total_memory <= 1.01 * main_memory
-    return int(min(card.total_memory, _UNIFIED_LIMIT * main_memory) if shares else card.total_memory)
-
-
-def free_gpu_memory() -> int:
-    """The bytes that this process can still allocate on its GPU."""
-    import torch
-
-    free, card = int(torch.cuda.mem_get_info()[0]), torch.cuda.get_device_properties(0)
-    if not getattr(card, "is_integrated", False):
-        return free
-
-    # The driver counts the page cache as used, although the kernel gives it up.
-    unused = _card_memory(card) - int(torch.cuda.memory_reserved())
-    return max(0, min(unused, max(free, free_memory())))
 
 
 type Shortage = Callable[[Checkpoint, ModelDescription, Machine], str | None]

@@ -9,14 +9,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from rich.console import Console, RenderableType
-from rich.padding import Padding
-from rich.text import Text
-
-from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.report.caveat_text import CaveatLine, named_caveat_lines, severity_of
-from halo_forge.report.comparison_terminal import fitted_tables, paragraphs
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
 from halo_forge.report.numbers import (
     format_bounds,
@@ -40,16 +34,12 @@ from halo_forge.results.raft_run import (
     PairedDifference,
     RaftRun,
     TeacherCost,
-    read_run,
     shown_reasons,
 )
-from halo_forge.types import JSONObject
 from halo_forge.types.caveat_kinds import Severity
 
 FEW_TEST_PROBLEMS = 30  # with fewer, hardly any gain can be distinguished from chance
 NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
-_VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
-_DETAILS = ("energy", "steps", "time", "generated", "compile rate")  # the least needed columns first
 _CLAIMS = {
     BETTER: "The trained model beats the untrained one under greedy decoding",
     WORSE: "The trained model is worse than the untrained one under greedy decoding",
@@ -389,37 +379,3 @@ def summary_errors(file: Path) -> Iterator[None]:
         raise ResultFileError(
             f"{quote_path(str(file))}: a damaged summary of RAFT ({what}); run the command of its run again"
         ) from None
-
-
-def render(summary: JSONObject, console: Console) -> RenderableType:
-    """Render a summary of `halo_forge.training.summary`. Tables are split if the window is too narrow."""
-    run = read_run(summary)
-    cycles, warnings = cycle_table(run), list(warning_lines(run, is_brief=not is_verbose()))
-    shown_cycles = cycles if is_verbose() else _narrowed(cycles, console)
-    tables = fitted_tables(shown_cycles, console) + fitted_tables(measure_table(run), console)
-
-    notes = list(map(Text, sentences(run)))
-    if shown_cycles != cycles or warnings != list(warning_lines(run)):
-        notes.append(Text("--verbose shows all columns, and the warnings of every set.", "dim"))
-    return paragraphs(
-        [Text(verdict_sentence(run), "bold"), Text(headline(run))],
-        *([table] for table in tables),
-        warnings,
-        *(_pair_lines(pair, differences) for pair, differences in all_differences(run).items()),
-        notes,
-    )
-
-
-def _pair_lines(pair: str, differences: list[PairedDifference]) -> Iterator[RenderableType]:
-    yield Text(pair_label(pair), "bold")
-    for difference in differences:
-        line = Text(difference_in_words(difference), _VERDICT_STYLES.get(difference.verdict, ""))
-        yield Padding.indent(line, 2)
-
-
-def _narrowed(cycles: Table, console: Console) -> Table:
-    """The table of cycles without as many of its details as keep it from fitting the window."""
-    for title in _DETAILS:
-        if len(fitted_tables(cycles, console)) > 1:
-            cycles = [{name: cell for name, cell in row.items() if name != title} for row in cycles]
-    return cycles

@@ -24,7 +24,7 @@ from halo_forge.results.hardware.session import Session, decode_session, encode_
 from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
 from halo_forge.runs.pipeline import Pipeline
-from halo_forge.runs.running import storing
+from halo_forge.runs.running_log import storing
 from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunFiles, RunStore

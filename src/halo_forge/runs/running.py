@@ -1,4 +1,4 @@
-"""Stores the running answers while a model writes them, and continues those that an earlier session has kept.
+"""Continues the running answers that an earlier session has kept.
 
 A kept answer continues as one that a token limit has cut (`halo_forge.runs.token_limit`). If its engine can't do that,
 it is drawn again. Only long answers are ever stopped, so that favours short ones, and the sample is marked like one
@@ -8,47 +8,17 @@ that broke off.
 from __future__ import annotations
 
 import hashlib
-import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 
-from halo_forge._util.threads import periodically
-from halo_forge.errors import StoreError, pluralise
+from halo_forge.errors import pluralise
 from halo_forge.models.base import Engine, GenerationRequest, Sampler, SamplingSettings
 from halo_forge.models.spending import spending_of
-from halo_forge.runs.counts import Counts
 from halo_forge.runs.token_limit import can_continue, has_room, is_reproducible
-from halo_forge.store import RunStore, Times
-from halo_forge.store.files import store_errors
-from halo_forge.store.running import Pace, RunningLog
 from halo_forge.types import Anomaly, FinishReason, Problem, Sample, SampleKey, thinking
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.running import AnswerSoFar, RunningAnswers
-
-_STORE_EVERY_S = 2.0  # what a kill loses, and how far a viewer is behind
-
-
-@contextmanager
-def storing(running: RunningAnswers, store: RunStore, counts: Counts) -> Iterator[None]:
-    """Write `running` to the run's files until the context ends, and give it the answers that are kept there."""
-    with store_errors(store.files.running):
-        log = RunningLog(store.files.running, store.has_answer)
-    running.stopped, started = log.stopped, time.time()
-
-    def write() -> None:
-        times = Times(generation_started_at=started, generated_at=time.time(), generation_session=store.session)
-        with suppress(StoreError):  # the next sample that is stored reports a full disk
-            log.add(running.changes(), Pace(times, counts.tokens_per_second, counts.seconds_left))
-
-    try:
-        with periodically(_STORE_EVERY_S, write):
-            yield
-    finally:
-        write()
-        with suppress(StoreError):
-            log.close()
 
 
 @dataclass

@@ -12,7 +12,7 @@ from halo_forge.cli.printing import print_comparison
 from halo_forge.comparison import compare, leaderboard, side_by_side
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question
-from halo_forge.report import comparison_terminal, decision_text, raft_text
+from halo_forge.report import comparison_terminal, decision_text, raft_terminal
 from halo_forge.report.comparison_formats import to_csv, to_json
 from halo_forge.report.console import TextConsole
 from halo_forge.report.html import raft_to_html, to_html
@@ -71,10 +71,10 @@ def test_a_decision_warns_if_only_one_model_thinks() -> None:
 
 def test_the_summary_of_raft_has_them() -> None:
     data = summary()
-    assert "WARNING" not in printed(raft_text.render(data, TextConsole()))
+    assert "WARNING" not in printed(raft_terminal.render(data, TextConsole()))
     data["test"]["final"]["caveats"] = [asdict(CUT)]
     data["cycles"][0]["drawn"]["caveats"] = [asdict(CUT), asdict(Caveat("no_tests", "2 problems have no tests"))]
-    for text in (printed(raft_text.render(data, TextConsole())), raft_to_html(read_run(data)).decode()):
+    for text in (printed(raft_terminal.render(data, TextConsole())), raft_to_html(read_run(data)).decode()):
         assert f"final: {CUT}" in text
         assert text.count(CUT.what) == 1
         assert "cycle 1: 2 problems have no tests." in text

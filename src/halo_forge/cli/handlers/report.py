@@ -13,7 +13,7 @@ from halo_forge.cli.terminal import note, out
 from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import ResultFileError, UserError, option_of, pluralise, quote_path
-from halo_forge.report import raft_text
+from halo_forge.report import raft_terminal, raft_text
 from halo_forge.report.atif import episodes_of, session_id, trajectory
 from halo_forge.report.figures import figures, is_our_figure
 from halo_forge.report.html import evidences_of, to_html
@@ -195,7 +195,7 @@ def report_raft(file: Path, summary: JSONObject, options: ReportOptions) -> None
     if (page := page_output(options.html)) is None:
         console = out()
         with raft_text.summary_errors(file):
-            view = raft_text.render(summary, console)
+            view = raft_terminal.render(summary, console)
         console.print(view)
         return
     run_files = raft_outputs(RunPaths(file.parent), exports=False)

@@ -12,7 +12,7 @@ from halo_forge.cli.typer_adapter import given_options, typed_options
 from halo_forge.host import program, shell_join
 from halo_forge.models.cards import check_launcher
 from halo_forge.report.progress import Display
-from halo_forge.report.raft_text import render
+from halo_forge.report.raft_terminal import render
 from halo_forge.runs.experiments.suite_file import read_settings
 from halo_forge.training import sft
 from halo_forge.training.raft.execute import dry_run, execute

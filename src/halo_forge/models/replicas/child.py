@@ -1,10 +1,4 @@
-"""The process of one replica. It sees only its own GPUs, and runs an ordinary engine on them.
-
-It first gets an `EngineRequest`, and answers with the engine's description, placement and capabilities. Each `START`
-then calls `Engine.reply`. The replica asks for the `NEXT` request whenever its engine has room, so work never waits at
-a busy one. It sends each `Reply`, and then `END` or an error. A warning is a log record, and may come at any time. So
-may the `Changes` of its running answers.
-"""
+"""The process of one replica. It sees only its own GPUs, and runs an ordinary engine on them."""
 
 from __future__ import annotations
 
@@ -26,10 +20,9 @@ from halo_forge.models.base import capabilities
 from halo_forge.models.local import LocalEngine
 from halo_forge.models.messages import NOTHING_YET, Request
 from halo_forge.models.registry import open_engine
+from halo_forge.models.replicas.protocol import END, EXIT, NEXT, START, STOP
 from halo_forge.types.running import RunningAnswers
 
-START, STOP, EXIT = "start", "stop", "exit"  # from the parent, which answers `NEXT` with a request or ``None``
-NEXT, END = "next", "end"
 _REPORT_EVERY_S = 1.0
 
 

@@ -28,7 +28,7 @@ from halo_forge.models.local import EngineWrapper, LocalEngine
 from halo_forge.models.messages import Reply, Request
 from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.remote.load_balancing import Dispatcher
-from halo_forge.models.replicas import child
+from halo_forge.models.replicas import protocol
 from halo_forge.models.request_pool import POLL_S
 from halo_forge.models.sizing import this_machine
 from halo_forge.models.vllm.process import EXIT_GRACE_S
@@ -142,7 +142,7 @@ class Replicas(EngineWrapper):
     def close(self) -> None:
         deadline = time.monotonic() + EXIT_GRACE_S
         for replica in self._replicas:
-            replica.send(child.EXIT)
+            replica.send(protocol.EXIT)
         for replica in self._replicas:
             replica.kill(after_s=deadline - time.monotonic())
             replica.close()
@@ -170,7 +170,7 @@ class _Replica:
         self._running: RunningAnswers | None = None  # that of the latest request
 
         self._log = tempfile.TemporaryFile()  # noqa: SIM115, closed in `close`
-        self._child, self._connection = start_connected(child.__name__, env=environment, stderr=self._log)
+        self._child, self._connection = start_connected(f"{__package__}.child", env=environment, stderr=self._log)
         self._watch = HangWatch(self._child, self._log.fileno(), lambda: self._is_awaited)
         self.send(request)
 
@@ -191,16 +191,16 @@ class _Replica:
         return request if request.prompt.lane is None else _in_lane(request, request.prompt.lane // self.peers)
 
     def _replies(self, requests: Iterator[Request], cancel: threading.Event) -> Iterator[Reply]:
-        self.send(child.START)
+        self.send(protocol.START)
         try:
-            while (message := self._receive(cancel)) != child.END:
-                if message == child.NEXT:
+            while (message := self._receive(cancel)) != protocol.END:
+                if message == protocol.NEXT:
                     self.send(self._for_child(next(requests, None)))
                 else:
                     yield message
         except Cancelled:
-            self.send(child.STOP)
-            while self._receive(threading.Event()) != child.END:  # the next call must not get these replies
+            self.send(protocol.STOP)
+            while self._receive(threading.Event()) != protocol.END:  # the next call must not get these replies
                 pass
 
     def _for_child(self, request: Request | None) -> Request | None:

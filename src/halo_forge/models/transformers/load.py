@@ -25,8 +25,8 @@ from halo_forge.models.description import BITSANDBYTES, ModelDescription
 from halo_forge.models.directories import Checkpoint, has_vocabulary, weight_files
 from halo_forge.models.gpu import STRIX_HALO, machine_gpu
 from halo_forge.models.gpu_advice import triton_advice
+from halo_forge.models.gpu_memory import free_gpu_memory
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.sizing import free_gpu_memory
 from halo_forge.models.transformers import adapters
 from halo_forge.models.transformers.describe import (
     OWN_CODE_ONLY,
