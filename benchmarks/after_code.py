@@ -19,7 +19,7 @@ from tokenizers import Tokenizer
 import halo_forge as hf
 from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.problems import load_problems
-from halo_forge.results.after_code import AfterCodeTally
+from halo_forge.results.caveats.after_code import AfterCodeTally
 from halo_forge.types import Sample
 
 

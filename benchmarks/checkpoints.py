@@ -18,10 +18,10 @@ import torch
 import transformers
 
 from halo_forge.models.base import GenerationRequest, SamplingSettings
-from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.load import load, read_tokenizer
+from halo_forge.models.weights.directories import Checkpoint, resolve
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, PromptStyle
 

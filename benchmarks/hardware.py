@@ -21,7 +21,7 @@ from tempfile import TemporaryDirectory
 import psutil
 from machine import measured_on
 
-from halo_forge.runs.judging import measure_hardware
+from halo_forge.runs.session.judging import measure_hardware
 from halo_forge.store import RunStore
 
 MOST_PCT = 1.0  # of one CPU

@@ -32,9 +32,9 @@ from transformers import AutoTokenizer
 from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import load_problems
-from halo_forge.runs.judging import ProtocolVerifier
+from halo_forge.runs.session.judging import ProtocolVerifier
 from halo_forge.sandbox.bubblewrap import find_bwrap
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.solvers.prompts import prompt_for

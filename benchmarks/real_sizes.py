@@ -20,8 +20,8 @@ from collections.abc import Iterable
 from datetime import date
 from pathlib import Path
 
-from halo_forge.problems import livecodebench_files
-from halo_forge.problems.benchmarks import BENCHMARKS, UPDATES
+from halo_forge.problems.sets import livecodebench_files
+from halo_forge.problems.sets.benchmarks import BENCHMARKS, UPDATES
 
 PERIOD = ["-p", "livecodebench:release_v6", "--since", "2024-08"]
 RUN = ["-m", "halo_forge", "benchmark", "run", "-m", "scripted:answers.jsonl", "-n", "1", "-o", "out/r.json"]
@@ -32,7 +32,7 @@ RECIPE = (
 )
 UNTIL_FIRST_REQUEST = """
 import os, runpy
-from halo_forge.runs import generation
+from halo_forge.runs.from_model import generation
 generation.judge_all = lambda *_: os._exit(0)
 runpy.run_module("halo_forge", run_name="__main__")
 """

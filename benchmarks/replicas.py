@@ -19,7 +19,7 @@ from pathlib import Path
 import psutil
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.layout import Layout
+from halo_forge.models.hardware.layout import Layout
 from halo_forge.models.messages import Request
 from halo_forge.models.registry import EngineRequest, find_model, open_engine
 from halo_forge.models.replicas.engine import Replicas

@@ -16,10 +16,10 @@ from statistics import fmean
 from typing import NamedTuple
 
 from halo_forge.comparison.build import paired
+from halo_forge.experiments.rounds import in_rounds
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.schema import ProblemCount, Result
-from halo_forge.runs.experiments.rounds import in_rounds
-from halo_forge.runs.time_limit import Deadline
+from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.store.order import SampleOrder
 from halo_forge.types import SampleKey
 

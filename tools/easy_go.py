@@ -19,9 +19,9 @@ from tools.composed.operations import Kind
 from tools.composed.program import parameter_names
 from tools.composed.tasks import task_of
 
-from halo_forge._util.files import Source
+from halo_forge._util.readers.files import Source
 from halo_forge.errors import ProblemFileError
-from halo_forge.problems import composed, easy_go, mbxp
+from halo_forge.problems.sets import composed, easy_go, mbxp
 from halo_forge.types import JSONObject
 
 _TESTS_OF_EACH_KIND = 100

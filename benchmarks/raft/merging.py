@@ -15,9 +15,9 @@ from pathlib import Path
 import psutil
 import torch
 
-from halo_forge.models.directories import Checkpoint, weight_bytes
 from halo_forge.models.transformers.load import load
 from halo_forge.models.transformers.save import save_model
+from halo_forge.models.weights.directories import Checkpoint, weight_bytes
 from halo_forge.training.job import TrainSettings
 from halo_forge.training.trainer.layers import with_new_adapter
 

@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.cache import cache_root
+from halo_forge._util.caching.cache import cache_root
 from halo_forge.results.raft_run import BETTER, WORSE, read_run
 
 HERE = Path(__file__).parent

@@ -13,7 +13,7 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.report.view import site
-from halo_forge.runs.inputs import read_ids
+from halo_forge.runs.session.inputs import read_ids
 from support.agents import FIX, project
 from support.browsing import Watched
 from support.patience import SOON_S

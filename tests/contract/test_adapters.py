@@ -18,13 +18,13 @@ import transformers
 from safetensors.torch import load_file, save_file
 
 from halo_forge.errors import EngineUnfit, ModelError
-from halo_forge.models.adapter_caveats import adapter_caveats
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import Checkpoint
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.load import load, read_prompt_tokenizer, read_tokenizer
 from halo_forge.models.vllm.engine import VllmEngine
+from halo_forge.models.weights.adapter_caveats import adapter_caveats
+from halo_forge.models.weights.directories import Checkpoint
 from support.small_models import bytes_tokenizer, small_model
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]

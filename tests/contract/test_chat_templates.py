@@ -12,11 +12,11 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import QUESTION
 from halo_forge.models.llamacpp import LlamaCppEngine
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.chat_template import QUESTION
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 
 pytestmark = pytest.mark.engines("transformers", "trl")
 

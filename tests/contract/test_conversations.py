@@ -15,12 +15,12 @@ import pytest
 import halo_forge as hf
 from halo_forge.errors import SampleFileError, TemplateRefused
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.conversation import tools_of
-from halo_forge.training.conversations import THOUGHT, Encoded, Remark, Unlearnable
-from halo_forge.training.episodes import encode_episode, episode_messages
-from halo_forge.training.examples import IGNORED, from_teacher
-from halo_forge.training.sft_data import read_data
+from halo_forge.training.examples.conversations import THOUGHT, Encoded, Remark, Unlearnable
+from halo_forge.training.examples.episodes import encode_episode, episode_messages
+from halo_forge.training.examples.tokenized import IGNORED, from_teacher
+from halo_forge.training.sft.data import read_data
 from halo_forge.types import Language, Problem, Sample
 from halo_forge.types.episode import AgentFormat, Call, Episode, Step
 from support.agents import FIX, bash, project, said, scripted

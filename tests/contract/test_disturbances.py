@@ -15,7 +15,7 @@ from typing import Any
 import httpx
 import pytest
 
-from halo_forge._util.cache import own_entries, part_directory, remove_directory
+from halo_forge._util.caching.cache import own_entries, part_directory, remove_directory
 from halo_forge.integrations.serve.app import JudgeServer
 from halo_forge.integrations.serve.programs import ProgramRunner
 from halo_forge.judge import Judge

@@ -12,8 +12,8 @@ import pytest
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.pinned import PinnedRepository
 from halo_forge.problems.projects.tree import read_tree
+from halo_forge.problems.sets.pinned import PinnedRepository
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
 from support.exercises import CATCH, EXERCISES, RIGHT, file_server, packed, write_exercise

@@ -18,22 +18,22 @@ import transformers
 
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
-from halo_forge.models.directories import Checkpoint
-from halo_forge.models.gguf import read_header
 from halo_forge.models.gguf_export.compare import compare_prompts
 from halo_forge.models.gguf_export.convert import write_gguf
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.gguf_export.write import why_unsupported
-from halo_forge.models.prompt_style import choice_from_metadata, record_style
+from halo_forge.models.prompts.prompt_style import choice_from_metadata, record_style
 from halo_forge.models.registry import EngineRequest, find_model, open_engine
 from halo_forge.models.transformers.describe import read_config
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.load import load
 from halo_forge.models.transformers.save import save_model
+from halo_forge.models.weights.directories import Checkpoint
+from halo_forge.models.weights.gguf import read_header
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.training.enums import Layers
-from halo_forge.training.examples import from_teacher, load_tokenizer, write_examples
+from halo_forge.training.examples.tokenized import from_teacher, load_tokenizer, write_examples
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, Job, TrainFigures, TrainSettings, check_figures
 from halo_forge.training.trainer import lora_trainer
 from halo_forge.training.trainer.layers import with_new_adapter

@@ -12,7 +12,7 @@ import pytest
 
 from halo_forge.models.base import FewShot, GenerationRequest, Sampler, SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppEngine
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
@@ -29,7 +29,7 @@ import httpx
 import numpy as np
 import transformers
 
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.solvers.prompts import chat_messages
 from support.fidelity import Parting, Reference, problems

@@ -16,7 +16,7 @@ from halo_forge.models.base import Engine, GenerationRequest, SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppEngine, library
 from halo_forge.models.llamacpp.build import Build, RunningModel
 from halo_forge.models.llamacpp.options import LlamaOptions
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.solvers.single import SingleTurn

@@ -12,15 +12,15 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge._util import hangs
+from halo_forge._util.processes import hangs
 from halo_forge.errors import ChildHung, EngineError, ModelError, TrainingError, UserError
 from halo_forge.models.llamacpp import program
 from halo_forge.models.llamacpp.build import ServerPlan
 from halo_forge.models.vllm.process import VllmProcess
 from halo_forge.training import child
 from halo_forge.training.job import TrainSettings
-from halo_forge.training.phases import Trainer
-from halo_forge.training.plan import CyclePaths
+from halo_forge.training.raft.phases import Trainer
+from halo_forge.training.raft.plan import CyclePaths
 from halo_forge.types import JSONObject
 from support.patience import LONG_S
 

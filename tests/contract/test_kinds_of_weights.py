@@ -13,9 +13,9 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import Checkpoint
+from halo_forge.models.weights.directories import Checkpoint
 from halo_forge.solvers.prompts import prompt_for
-from halo_forge.training.resources import model_bytes
+from halo_forge.training.machine.resources import model_bytes
 from halo_forge.types import Language, Problem, PromptStyle
 
 pytest.importorskip("torch", reason="engine transformers is not installed (torch)")

@@ -117,7 +117,7 @@ def test_work_in_a_repository_gets_the_whole_context_if_that_loads(
             raise ModelError("out of memory")
         return library.build().load(plan, cancel)
 
-    monkeypatch.setattr("halo_forge.models.prompting.CONVERSATION_CONTEXT", 2048)
+    monkeypatch.setattr("halo_forge.models.prompts.prompting.CONVERSATION_CONTEXT", 2048)
     settings = SamplingSettings(reuses_prompts=True, needs_long_context=True)
     with closing(LlamaCppEngine(caller, settings, 100, build=replace(library.build(), load=load))) as engine:
         engine.load_model(threading.Event())

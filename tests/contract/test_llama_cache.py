@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.gguf import file_size, read_header
 from halo_forge.models.llamacpp import LlamaCppEngine, kv_cache, library, sizing
 from halo_forge.models.llamacpp.build import RunningModel, ServerPlan
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Reply, Request
+from halo_forge.models.weights.gguf import file_size, read_header
 from halo_forge.types import JSONObject, SamplingOverrides
 from support.small_gguf import talkative_gguf
 

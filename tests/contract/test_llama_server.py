@@ -18,12 +18,12 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import EngineError, ModelError
-from halo_forge.models import gpu
 from halo_forge.models.base import GenerationRequest, SamplingSettings
+from halo_forge.models.hardware import gpu
 from halo_forge.models.llamacpp import LlamaCppEngine, library, program
 from halo_forge.models.llamacpp.build import Build, Gpu
 from halo_forge.models.registry import EngineRequest, find_model
-from halo_forge.runs.reuse import run_differences
+from halo_forge.runs.resuming.reuse import run_differences
 from halo_forge.solvers.single import SingleTurn, open_sampler
 from halo_forge.store.record import RunRecord
 from halo_forge.types import Language, Problem

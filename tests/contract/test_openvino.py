@@ -28,13 +28,13 @@ pytest.importorskip("gguf", reason="the model cannot be unpacked for openvino (g
 import peft
 import transformers
 
-from halo_forge._util import cache
-from halo_forge.models.directories import Checkpoint
+from halo_forge._util.caching import cache
 from halo_forge.models.openvino import export
 from halo_forge.models.openvino.engine import OpenVinoEngine
 from halo_forge.models.openvino.export import export_graph
 from halo_forge.models.openvino.graph import Graph
 from halo_forge.models.registry import EngineRequest, ModelSource, open_engine
+from halo_forge.models.weights.directories import Checkpoint
 from support.small_models import (
     ARCHITECTURES,
     GREEDY,

@@ -15,10 +15,10 @@ pytest.importorskip("torch", reason="engine openvino is not installed (torch)")
 import numpy as np
 from safetensors.torch import load_file, save_file
 
-from halo_forge.models.directories import Checkpoint
 from halo_forge.models.openvino.engine import max_slots
 from halo_forge.models.openvino.export import export_graph
 from halo_forge.models.openvino.graph import Graph, PagedSlots
+from halo_forge.models.weights.directories import Checkpoint
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ import torch
 import transformers
 from safetensors.torch import load_file, save_file
 
-from halo_forge.models.directories import Checkpoint
 from halo_forge.models.transformers.load import load
+from halo_forge.models.weights.directories import Checkpoint
 from halo_forge.training.exporting.model import export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from support.small_models import small_model

@@ -32,12 +32,12 @@ import numpy as np
 import torch
 import transformers
 
-from halo_forge.models.directories import Checkpoint
 from halo_forge.models.gguf_export.convert import needs_quantizer, write_gguf
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, write_known_model
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers.describe import read_config
+from halo_forge.models.weights.directories import Checkpoint
 from support.fidelity import Reference, problems
 from support.packable import MODELS, random_model
 from support.small_gguf import WORDS, Reader

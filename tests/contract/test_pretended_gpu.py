@@ -12,14 +12,15 @@ from unittest import mock
 
 import pytest
 
-from halo_forge.models import gpu_memory, registry
+from halo_forge.models import registry
 from halo_forge.models.base import Placement, SamplingSettings, capabilities
-from halo_forge.models.gguf import read_header
+from halo_forge.models.hardware import gpu_memory
 from halo_forge.models.llamacpp import LlamaCppEngine, kv_cache, library, program
 from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.preview import engine_plan
+from halo_forge.models.weights.gguf import read_header
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types.plan import EnginePlan
@@ -184,12 +185,12 @@ def test_auto_takes_transformers_if_vllm_does_not_start_and_resumes_with_it(
 @pytest.mark.usefixtures("cuda")
 def test_transformers_keeps_every_tensor_on_the_device_and_sizes_its_slots_by_it(small_directory: Path) -> None:
     """Torch's device ``meta`` calculates nothing, but refuses to mix its tensors with those of the CPU."""
-    from halo_forge.models.directories import resolve
-    from halo_forge.models.token_choice import apply_penalties
+    from halo_forge.models.decoding.token_choice import apply_penalties
     from halo_forge.models.transformers import engine as torch_engine
     from halo_forge.models.transformers.engine import TransformersEngine, _TorchDecoder
     from halo_forge.models.transformers.load import load
     from halo_forge.models.transformers.slots import TorchSlots, prefill
+    from halo_forge.models.weights.directories import resolve
 
     engine = TransformersEngine(small_directory, SETTINGS, 100)
     assert (engine_plan(engine).device, capabilities(engine).context) == ("cuda", engine.context_length)

@@ -14,8 +14,8 @@ import torch
 from safetensors.torch import load_file, save_file
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.prompt_style import WITH_TEMPLATE, PromptChoice, record_style, with_name_warning
-from halo_forge.training.examples import load_tokenizer
+from halo_forge.models.prompts.prompt_style import WITH_TEMPLATE, PromptChoice, record_style, with_name_warning
+from halo_forge.training.examples.tokenized import load_tokenizer
 from halo_forge.types import PromptStyle
 
 TURN_END, UNUSED = 2, 5  # <|im_end|>, and another special token

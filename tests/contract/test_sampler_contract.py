@@ -25,7 +25,7 @@ from halo_forge.models.base import FewShot, GenerationRequest, Sampler, Sampling
 from halo_forge.models.controls import CONTROLS, Backend
 from halo_forge.models.llamacpp import LlamaCppEngine, library
 from halo_forge.models.registry import BACKENDS, EngineRequest, ModelSource, check_request
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.scripted import ScriptedSampler
 from halo_forge.solvers.single import SingleTurn

@@ -11,10 +11,10 @@ import numpy as np
 import pytest
 
 from halo_forge.errors import ModelError
-from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppEngine
 from halo_forge.models.messages import Reply, Request
+from halo_forge.models.prompts import fim
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.types import Language, Problem
 

@@ -13,8 +13,8 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.function import FunctionEngine
 from halo_forge.models.llamacpp import LlamaCppEngine, library
 from halo_forge.models.messages import Message, Prompt, Request, Tool, ToolCall
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.remote.request_format import RequestFormat, request_body
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.remote.apis.request_format import RequestFormat, request_body
 from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
 from support.fixtures_models import own_llama_server, with_template
 

@@ -21,14 +21,14 @@ import pytest
 from halo_forge.errors import TrainingError, UserError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.messages import Request
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.training import child, done_marker
 from halo_forge.training.checkpoints import Checkpoints
-from halo_forge.training.conversations import plain_example
 from halo_forge.training.enums import Layers
-from halo_forge.training.examples import (
+from halo_forge.training.examples.conversations import plain_example
+from halo_forge.training.examples.tokenized import (
     IGNORED,
     Example,
     from_teacher,
@@ -38,10 +38,10 @@ from halo_forge.training.examples import (
     write_examples,
 )
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings, check_figures, read_figures
-from halo_forge.training.memory import describe_base
-from halo_forge.training.phases import Trainer
-from halo_forge.training.plan import CyclePaths
-from halo_forge.training.resources import model_bytes
+from halo_forge.training.machine.memory import describe_base
+from halo_forge.training.machine.resources import model_bytes
+from halo_forge.training.raft.phases import Trainer
+from halo_forge.training.raft.plan import CyclePaths
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.types.events import Counted, Done, Event, Note, Waiting
 
@@ -421,7 +421,7 @@ def _merged_by_hand(base: Path, place: Path) -> None:
 
 def test_openvino_runs_what_was_trained(finished: Job, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     pytest.importorskip("openvino")
-    from halo_forge._util import cache
+    from halo_forge._util.caching import cache
     from halo_forge.models.openvino.engine import OpenVinoEngine
 
     monkeypatch.setattr(cache, "user_cache_path", lambda name: tmp_path / "cache")
@@ -738,7 +738,7 @@ def test_a_model_that_does_not_fit_in_float32_is_merged_to_the_same_weights(
     small_model("llama", small_directory, base, num_hidden_layers=FEW_LAYERS).bfloat16().save_pretrained(base)
     roomy, tight = (job(base, name, replace(SETTINGS, epochs=1)) for name in ("roomy", "tight"))
     trained(roomy)
-    monkeypatch.setattr("halo_forge.training.memory.MERGING_MEMORY", 1e15)
+    monkeypatch.setattr("halo_forge.training.machine.memory.MERGING_MEMORY", 1e15)
     trained(tight)
     check_figures(figures := read_figures(tight.place / FIGURES))
     assert figures.logit_gap is None

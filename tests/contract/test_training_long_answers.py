@@ -23,21 +23,22 @@ import transformers
 import trl
 from safetensors.torch import load_file
 
-from halo_forge._util.child import python_module
+from halo_forge._util.processes.child import python_module
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
-from halo_forge.report.plan_text import full_text
+from halo_forge.report.content.plan_text import full_text
 from halo_forge.runs.spec import JudgingSettings
-from halo_forge.training import child, sft
-from halo_forge.training.continuations import as_continuation, failing
-from halo_forge.training.examples import from_teacher, load_tokenizer, write_examples
+from halo_forge.training import child
+from halo_forge.training.examples.continuations import as_continuation, failing
+from halo_forge.training.examples.tokenized import from_teacher, load_tokenizer, write_examples
 from halo_forge.training.job import FINAL_MODEL, Job, TrainSettings, check_figures, read_figures
-from halo_forge.training.memory import describe_base
+from halo_forge.training.machine.memory import describe_base
 from halo_forge.training.micro_batches import MemoryLimits
-from halo_forge.training.phases import Trainer
-from halo_forge.training.plan import CyclePaths
 from halo_forge.training.raft.execute import dry_run
+from halo_forge.training.raft.phases import Trainer
+from halo_forge.training.raft.plan import CyclePaths
+from halo_forge.training.sft import execute as sft
 from halo_forge.training.spec import FullSpec, RaftSpec, SftSpec
 from halo_forge.training.trainer import checks
 from halo_forge.training.trainer.lora_trainer import LoraTrainer

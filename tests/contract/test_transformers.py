@@ -27,11 +27,11 @@ import peft
 import torch
 import transformers
 
-from halo_forge.models.directories import Checkpoint
-from halo_forge.models.token_choice import apply_penalties, sample_tokens
+from halo_forge.models.decoding.token_choice import apply_penalties, sample_tokens
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.load import read_tokenizer
 from halo_forge.models.transformers.slots import TorchSlots, prefill
+from halo_forge.models.weights.directories import Checkpoint
 from support.running import run
 from support.small_models import ARCHITECTURES, GREEDY, assert_follows_generate, samples_of, small_model, talker
 
@@ -97,7 +97,7 @@ def test_a_large_model_gets_bfloat16_unless_its_run_started_in_float32(
         return str(result.run_record.model.engine_version).rpartition(", ")[2]
 
     assert runs_as("started.json", 1) == "cpu float32"
-    monkeypatch.setattr("halo_forge.models.description._LARGE_MODEL", 1)
+    monkeypatch.setattr("halo_forge.models.weights.description._LARGE_MODEL", 1)
     assert (runs_as("started.json", 2), runs_as("new.json", 1)) == ("cpu float32", "cpu bfloat16")
 
 

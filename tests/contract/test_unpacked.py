@@ -21,8 +21,8 @@ import gguf
 import torch
 import transformers
 
-from halo_forge.models import dequantize as module
-from halo_forge.models.dequantize import dequantize_gguf
+from halo_forge.models.gguf_export import dequantize as module
+from halo_forge.models.gguf_export.dequantize import dequantize_gguf
 from halo_forge.models.gguf_export.write import export_gguf
 from support.packable import random_model
 from support.small_gguf import WORDS

@@ -22,19 +22,19 @@ import transformers
 from safetensors.torch import load_file
 
 from halo_forge.errors import EngineUnfit, UserError
-from halo_forge.models import hub
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.description import UNMERGED
-from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf_export.convert import _for_converter
 from halo_forge.models.packages import not_installed
 from halo_forge.models.transformers.describe import describe, kv_cache
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.load import load, read_tokenizer
 from halo_forge.models.vllm.engine import VllmEngine
+from halo_forge.models.weights import hub
+from halo_forge.models.weights.description import UNMERGED
+from halo_forge.models.weights.directories import Checkpoint, resolve
 from halo_forge.runs.execute import execute
-from halo_forge.training import sft
-from halo_forge.training.phase_specs import PhaseSpec
+from halo_forge.training.raft.phase_specs import PhaseSpec
+from halo_forge.training.sft import execute as sft
 from halo_forge.training.spec import SftSpec
 from halo_forge.types.events import ignore
 from support import running

@@ -31,7 +31,7 @@ _MODULES = (
     "halo_forge.models.remote.engine",
     "halo_forge.models.scripted",
     "halo_forge.runs.execute",
-    "halo_forge.runs.experiments.check",
+    "halo_forge.experiments.check",
     "halo_forge.verifiers.registry",
 )
 _MODULES_FOR_TRAINING = (

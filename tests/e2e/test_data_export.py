@@ -19,9 +19,9 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge.problems import load_problems
-from halo_forge.problems.benchmarks import DATA_SETS
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.problems.rows import read_row, row_of
+from halo_forge.problems.sets.benchmarks import DATA_SETS
 from halo_forge.results.verdicts import VerdictDigest
 from halo_forge.rewards import code_reward, compute_score
 from halo_forge.training.exporting.data import export_data

@@ -237,7 +237,7 @@ def test_episodes_that_nobody_closes_are_removed_also_after_sigkill(tmp_path: Pa
             started = psutil.Process(caller.pid).children(recursive=True)
             if victims != "caller":
                 for process in started:
-                    if "halo_forge._util.remote" in cmdline_of(process):
+                    if "halo_forge._util.processes.remote" in cmdline_of(process):
                         process.kill()
         finally:
             caller.send_signal(signal.SIGKILL)

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from e2e.conftest import Answer, CommandLine
-from halo_forge.problems import load_problems, multipl_e
+from halo_forge.problems import load_problems
+from halo_forge.problems.sets import multipl_e
 from halo_forge.types import Language
 from support.judging import missing_tools
 

@@ -18,7 +18,7 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
 from halo_forge.training import done_marker
-from halo_forge.training.phases import missing_packages
+from halo_forge.training.raft.phases import missing_packages
 from support.patience import LONG_S
 
 WHOLE_RUN_S = 1200  # of a real model on a busy machine

@@ -12,10 +12,10 @@ import pytest
 
 from e2e.conftest import CommandLine
 from e2e.test_full import TRAINABLE, WORDS, refused
-from halo_forge.models.gguf import read_header
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.registry import find_model
-from halo_forge.training.examples import IGNORED, read_examples
+from halo_forge.models.weights.gguf import read_header
+from halo_forge.training.examples.tokenized import IGNORED, read_examples
 from halo_forge.training.raft.agent import as_gguf
 from support.agents import FIX, call, project, said, scripted
 from support.patience import LONG_S

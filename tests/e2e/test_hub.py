@@ -14,7 +14,7 @@ import pytest
 from pyarrow import parquet
 
 from e2e.conftest import CommandLine
-from halo_forge.problems.benchmarks import BENCHMARKS
+from halo_forge.problems.sets.benchmarks import BENCHMARKS
 from support.loopback_hub import REVISION, hub_with
 
 MBPP_PLUS = Path(__file__).parents[1] / "golden" / "formats" / "mbpp-plus-hub.jsonl"

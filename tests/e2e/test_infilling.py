@@ -14,8 +14,9 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import CommandLine
 from halo_forge.errors import ProblemFileError, UserError
-from halo_forge.problems import infilling, load_problems
-from halo_forge.problems.pinned import PinnedRepository
+from halo_forge.problems import load_problems
+from halo_forge.problems.sets import infilling
+from halo_forge.problems.sets.pinned import PinnedRepository
 from halo_forge.rewards import code_reward
 from halo_forge.types import Outcome
 from halo_forge.types.project import Tree

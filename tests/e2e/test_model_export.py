@@ -23,17 +23,17 @@ import peft
 import transformers
 
 from e2e.conftest import CommandLine
-from halo_forge._util.child import Child
+from halo_forge._util.processes.child import Child
 from halo_forge.errors import JudgedDifferently, ModelError, StoreError, UserError
+from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.gguf_export.compare import accepted_conversations, compare_prompts
 from halo_forge.models.gguf_export.modelfile import go_template
-from halo_forge.models.prompt_style import record_style
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.prompts.prompt_style import record_style
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
-from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.training.examples import load_tokenizer
+from halo_forge.training.examples.tokenized import load_tokenizer
 from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import PromptStyle

@@ -14,9 +14,9 @@ import pytest
 
 from e2e.conftest import CommandLine
 from halo_forge.models.remote.services import SERVICES
-from halo_forge.runs.inputs import id_file
-from halo_forge.training.phases import PhaseRunner
-from halo_forge.training.plan import Plan, RunPaths, Sampling
+from halo_forge.runs.session.inputs import id_file
+from halo_forge.training.raft.phases import PhaseRunner
+from halo_forge.training.raft.plan import Plan, RunPaths, Sampling
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import PromptStyle
 from halo_forge.types.events import ignore

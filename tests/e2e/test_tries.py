@@ -18,15 +18,15 @@ from e2e.test_run import schema
 from halo_forge.errors import UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.rows import read_row
-from halo_forge.report.raft_text import measure_table
+from halo_forge.report.content.raft_text import measure_table
 from halo_forge.report.tracking.record import metrics_of
 from halo_forge.results.raft_run import read_run
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.store.tries import with_histories
-from halo_forge.training import summary as raft_summary
-from halo_forge.training.plan import RunPaths
-from halo_forge.training.summary import all_tries
+from halo_forge.training.raft import summary as raft_summary
+from halo_forge.training.raft.plan import RunPaths
+from halo_forge.training.raft.summary import all_tries
 from support.raft_summaries import summary
 from support.serving import Act, Body, error, serving
 

@@ -37,7 +37,7 @@ _MODULES = (
     "halo_forge.cli.handlers.data_list",
     "halo_forge.cli.handlers.data_check",
     "halo_forge.models.scripted",
-    "halo_forge.report.comparison_terminal",
+    "halo_forge.report.terminal.comparison",
     "halo_forge.report.html",
     "halo_forge.verifiers.registry",
     "scipy.stats",

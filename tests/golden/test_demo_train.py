@@ -15,7 +15,7 @@ from difflib import SequenceMatcher
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.problems.shown_tests import shows_all_tests
+from halo_forge.problems.checks.shown_tests import shows_all_tests
 from halo_forge.training.split import overlap
 from halo_forge.types import Language, Limits, Problem, Sample, SampleForm, TestStyle, Verdict
 from support.judging import Judges

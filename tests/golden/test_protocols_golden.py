@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from halo_forge._util.files import Record, Source
+from halo_forge._util.readers.files import Record, Source
 from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.errors import ProblemFileError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
-from halo_forge.problems.livecodebench import to_problem
+from halo_forge.problems.sets.livecodebench import to_problem
 from halo_forge.solvers.prompts import chat_messages, completion_text
 from halo_forge.types import Problem, PromptStyle, Sample, SampleForm
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from halo_forge.report.raft_terminal import render
+from halo_forge.report.terminal.raft import render
 from support.raft_summaries import summary
 
 FOLDER = Path(__file__).parent / "raft"

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.results.missing_libraries import missing_library
+from halo_forge.results.caveats.missing_libraries import missing_library
 from halo_forge.types import Case, Language, LimitOverrides, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
 from support.judging import Judges

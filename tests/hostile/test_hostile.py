@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge import Judge
-from halo_forge._util import cache
+from halo_forge._util.caching import cache
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.types import Language, Limits, Outcome

@@ -11,7 +11,7 @@ import pytest
 from halo_forge.comparison import Pair
 from halo_forge.comparison.build import build_comparison, paired
 from halo_forge.comparison.statistics import difference
-from halo_forge.report.comparison_text import sentence
+from halo_forge.report.content.comparison_text import sentence
 from halo_forge.results.schema import Result
 from support.comparing import RUN, differing_by, grouped_in_twos, result
 

@@ -10,10 +10,10 @@ from rich.console import Console
 
 from halo_forge.comparison import Leaderboard, compare
 from halo_forge.comparison.entry import leaderboard
-from halo_forge.report.comparison_formats import to_json
-from halo_forge.report.comparison_terminal import render, render_leaderboard
+from halo_forge.report.files.comparison_formats import to_json
+from halo_forge.report.files.table_formats import to_markdown
 from halo_forge.report.html import evidences_of, to_html
-from halo_forge.report.table_formats import to_markdown
+from halo_forge.report.terminal.comparison import render, render_leaderboard
 from support.comparing import result
 
 _NAME = r"coder-\d+"

@@ -20,7 +20,7 @@ from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.solvers.stored_requests import rebuilt_requests
 from halo_forge.store.lines import GeneratedSample, Times, decode_generated, encode_generated
-from halo_forge.training.episodes import episode_conversations
+from halo_forge.training.examples.episodes import episode_conversations
 from halo_forge.types import Answer, FinishReason, Language, Problem, SampleForm
 from halo_forge.types.episode import Episode
 

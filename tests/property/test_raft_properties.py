@@ -12,7 +12,13 @@ from hypothesis import strategies as st
 from halo_forge.errors import ProblemFileError
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep
-from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection, select, select_randomly
+from halo_forge.training.examples.select import (
+    SelectionRules,
+    TrainingCandidate,
+    TrainingSelection,
+    select,
+    select_randomly,
+)
 from halo_forge.training.split import concept, overlap, split
 from halo_forge.types import FinishReason, Outcome, Problem, Verdict
 from support.rafting import candidate, problem

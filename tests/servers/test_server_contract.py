@@ -14,8 +14,8 @@ import pytest
 
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
+from halo_forge.results.caveats.token_limits import can_finish
 from halo_forge.results.schema import Result
-from halo_forge.results.token_limits import can_finish
 from halo_forge.solvers.prompts import chat_messages
 from support.installed_servers import SERVERS, Installed
 from support.patience import LONG_S

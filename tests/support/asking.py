@@ -8,9 +8,9 @@ from contextlib import closing
 from typing import Any
 
 from halo_forge.models.base import GenerationRequest, SamplingSettings
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
+from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.engine import OpenAIEngine
-from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample
 from support.serving import Server

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge.errors import EngineUnfit
 from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings
-from halo_forge.models.layout import Layout
+from halo_forge.models.hardware.layout import Layout
 from halo_forge.models.messages import Reply, Request
 from halo_forge.models.registry import ENTRY_POINTS, EngineRequest, ModelSource
 from halo_forge.models.replicas.engine import Replicas

@@ -121,7 +121,7 @@ def model_directory(model_path: Path) -> Path:
     """The same weights, unpacked to float32, as a directory of transformers (540 MB, made in half a minute)."""
     for package in ("torch", "transformers", "peft", "gguf"):
         pytest.importorskip(package, reason=f"engine transformers is not installed ({package})")
-    from halo_forge.models.dequantize import dequantize_gguf
+    from halo_forge.models.gguf_export.dequantize import dequantize_gguf
 
     return dequantize_gguf(model_path)
 

@@ -13,9 +13,9 @@ from typing import Any
 from halo_forge.errors import HostLost, JudgeError
 from halo_forge.models.base import Engine, GenerationRequest, SamplingSettings, capabilities
 from halo_forge.models.messages import Prompt, Reply, Request, ToolCall
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
+from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.engine import OpenAIEngine
-from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig, default_agent_config
 from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.base import AgentSettings

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from halo_forge._util.files import Record, Source
+from halo_forge._util.readers.files import Record, Source
 from halo_forge.cli.main import main
 from halo_forge.problems import rows
 from halo_forge.problems.base import Format

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from halo_forge.models.description import KvCache, ModelDescription
+from halo_forge.models.weights.description import KvCache, ModelDescription
+from halo_forge.training.examples.select import TrainingCandidate
 from halo_forge.training.job import TrainFigures, TrainingStep
-from halo_forge.training.select import TrainingCandidate
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, Verdict
 
 ACCEPTED, WRONG = Outcome.ACCEPTED, Outcome.WRONG_ANSWER

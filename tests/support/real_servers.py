@@ -23,8 +23,8 @@ from typing import Any
 import httpx
 import pytest
 
-from halo_forge._util.child import Child
 from halo_forge._util.network import tls_context
+from halo_forge._util.processes.child import Child
 from support.small_gguf import talkative_gguf
 
 THOUGHT = "Count first."

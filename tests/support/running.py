@@ -18,9 +18,9 @@ from halo_forge.models.messages import Reply, Request
 from halo_forge.models.registry import EngineRequest
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.results.schema import Result
-from halo_forge.runs import inputs
 from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.execute import execute
+from halo_forge.runs.session import inputs
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types import FinishReason, JSONObject
 from halo_forge.types.events import Event, Note, NoteKind, Planned, Progress, ignore

@@ -11,7 +11,7 @@ import datasets
 import transformers
 import trl
 
-from halo_forge.training.examples import Example
+from halo_forge.training.examples.tokenized import Example
 from halo_forge.training.job import Job
 from halo_forge.training.trainer.lora_trainer import LoraTrainer
 from support.small_models import bytes_tokenizer

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from pathlib import Path
 
-from halo_forge._util.cache import cached_directory
+from halo_forge._util.caching.cache import cached_directory
 from halo_forge.errors import ModelError
 from halo_forge.models.llamacpp.source import fetch_source
 

@@ -38,13 +38,13 @@ def test_few_files_outside_the_tasks_know_the_built_in_kinds() -> None:
 
 def test_only_two_modules_know_how_earlier_versions_hashed_a_run() -> None:
     source = Path(halo_forge.__file__).parent
-    statement = "from halo_forge.runs.earlier_versions import"
+    statement = "from halo_forge.runs.resuming.earlier_versions import"
     importers = {file.relative_to(source).as_posix() for file in source.rglob("*.py") if statement in file.read_text()}
-    assert importers == {"runs/stored_run.py", "training/raft/execute.py"}
+    assert importers == {"runs/resuming/stored_run.py", "training/raft/execute.py"}
 
 
 def test_a_run_never_asks_who_has_called_it() -> None:
     """A caller says what it needs in a `RunPolicy`."""
     asks = re.compile(r"isinstance\([\w.]+, (?!RunSpec\))\w+Spec\b|type\([\w.]+\) is (not )?\w+Spec\b")
-    files = Path(halo_forge.__file__).parent.glob("runs/*.py")
+    files = Path(halo_forge.__file__).parent.glob("runs/**/*.py")
     assert [file.name for file in files if asks.search(file.read_text())] == []

@@ -10,8 +10,8 @@ from packaging.requirements import Requirement
 
 from halo_forge.errors import UserError, missing_build
 from halo_forge.judge.cluster.ray_process import import_ray_nodes
-from halo_forge.models.gpu import MachineGpu, Vendor
-from halo_forge.models.gpu_advice import install_extra
+from halo_forge.models.hardware.gpu import MachineGpu, Vendor
+from halo_forge.models.hardware.gpu_advice import install_extra
 from halo_forge.runs.fields import check_trackers
 from support.machine import require_versions
 

@@ -20,7 +20,7 @@ from tools.composed.operations import Family, Kind, fill
 from tools.composed.program import parameter_names, source_code
 from tools.composed.sources import SOURCES, Arguments, SeededRandom, arguments
 
-from halo_forge.problems.composed import MAX_COUNT, NAME
+from halo_forge.problems.sets.composed import MAX_COUNT, NAME
 from halo_forge.types import JSONObject, Language
 
 _RESULTS = {Kind.NUMBERS: "the resulting list", Kind.WORDS: "the resulting list", Kind.DICT: "the resulting dict"}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from halo_forge._util.cache import PARTS
+from halo_forge._util.caching.cache import PARTS
 
 _START = """\
 # The cache

@@ -4,7 +4,7 @@ Many templates end the prompt with ``<think>``. If no parser separates the think
 end mark, and a cut one has no mark at all, so that its draft looks like an answer. Whether that holds is a fact about a
 whole run, file or batch. The template or the user states it, or the other texts show it (`OpeningEvidence`).
 
-Nothing here asks a server; `halo_forge.models.remote.opened_thinking` does.
+Nothing here asks a server; `halo_forge.models.remote.discovery.opened_thinking` does.
 """
 
 from __future__ import annotations

@@ -16,15 +16,15 @@ from halo_forge.api import signatures
 from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts, SuiteFile, SuiteKeywords
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
 from halo_forge.errors import UserError, first_few, options_to_keywords, quote_path, reword_options_in_errors
+from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.messages import without_none
-from halo_forge.report.caveat_text import lines_of
+from halo_forge.report.content.caveat_text import lines_of
 from halo_forge.report.notebook import open_display
 from halo_forge.results import load_results
-from halo_forge.results.caveats import caveats_of
+from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, execute_in_child
-from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import Settings, expand_user_path, parse_ks, parse_metrics
 from halo_forge.runs.spec import RunSettings, RunSpec, SampleFileSettings
 from halo_forge.training.exporting.spec import DataExport, ExportSettings, ExportSpec
@@ -37,7 +37,7 @@ from halo_forge.types.plan import DryRun
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.comparison.decision import Decision
-    from halo_forge.runs.experiments.suite import SuiteResult
+    from halo_forge.experiments.suite import SuiteResult
 
 _RESUME_HINT = "make the same call"
 
@@ -157,7 +157,7 @@ def decide(
         UserError: a mistake in the arguments or their files.
         HaloForgeError: too many samples are missing for a decision. Finished samples are kept.
     """
-    from halo_forge.runs.experiments import decide as deciding  # imports numpy and scipy
+    from halo_forge.experiments import decide as deciding  # imports numpy and scipy
 
     with _open_listener() as listener:
         decide_settings = DecideSettings(**without_none(**settings))  # ``None`` asks for the default
@@ -192,8 +192,8 @@ def suite(
     Raises:
         UserError: a mistake in the suite; nothing was run.
     """
-    from halo_forge.runs.experiments.suite import plan_suite, run_suite
-    from halo_forge.runs.experiments.suite_file import read_suite
+    from halo_forge.experiments.suite import plan_suite, run_suite
+    from halo_forge.experiments.suite_file import read_suite
 
     with _open_listener() as listener:
         loaded_suite = read_suite(file).with_options(
@@ -241,7 +241,7 @@ def train_sft(model: PathLike, data: PathLike, *, dry_run: bool = False, **setti
     """Train a model on the answers in a file or a data set, as ``halo-forge sft train`` does. See `full` for errors."""
     fields = {"model": model, "data": data, **settings}
     function = "dry_run" if dry_run else "execute"
-    result: TrainingResult | DryRun = _call_task(f"halo_forge.training.sft:{function}", SftSpec, fields)
+    result: TrainingResult | DryRun = _call_task(f"halo_forge.training.sft.execute:{function}", SftSpec, fields)
     return result
 
 

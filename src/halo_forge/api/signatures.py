@@ -14,9 +14,9 @@ from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, get_args, overload
 
 from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
+from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
-from halo_forge.runs.experiments.decide_settings import NOT_FOR_DECIDE
 from halo_forge.runs.fields import PathName
 from halo_forge.training.enums import NOT_FOR_RAFT
 from halo_forge.training.exporting.spec import DataExport

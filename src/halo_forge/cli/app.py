@@ -188,7 +188,7 @@ def run() -> int:
 
 def _fail(text: str, status: int) -> int:
     """Print an error as one line and return `status`, even if standard error cannot be written either."""
-    from halo_forge.report.console import TextConsole, wrapped  # --help does not need rich
+    from halo_forge.report.terminal.console import TextConsole, wrapped  # --help does not need rich
 
     with contextlib.suppress(OSError):
         console = TextConsole(stderr=True)

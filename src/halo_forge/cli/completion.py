@@ -17,7 +17,7 @@ def _names_from(function: str) -> Callable[[], list[str]]:
 
 
 agent_programs = _names_from("halo_forge.solvers.program.definition:shipped_programs")
-models = _names_in("halo_forge.models.built_in:MODELS")
+models = _names_in("halo_forge.models.weights.built_in:MODELS")
 protocols = _names_in("halo_forge.answers.protocols:PROTOCOLS")
 reasoning_efforts = _names_in("halo_forge.models.base:REASONING_EFFORTS")
 sandboxes = _names_in("halo_forge.sandbox.base:SANDBOX_NAMES")
@@ -28,7 +28,7 @@ verifiers = _names_from("halo_forge.verifiers.names:verifier_names")
 def problem_sets() -> list[str]:
     """The names of the built-in problem sets and of those on the hub. If none matches, the shell offers files."""
     from halo_forge.problems import problem_set_names
-    from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
+    from halo_forge.problems.sets.benchmarks import BENCHMARKS, DATA_SETS
 
     return [*problem_set_names(), *BENCHMARKS, *DATA_SETS]
 

@@ -12,16 +12,16 @@ from halo_forge.cli.terminal import err, note, out, print_document, suggest
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import quote_path
 from halo_forge.host import program, shell_join, shell_quote
-from halo_forge.report import comparison_terminal
-from halo_forge.report.caveat_text import named_caveat_lines, remark_line
-from halo_forge.report.comparison_formats import to_csv, to_json
-from halo_forge.report.comparison_terminal import gate_texts
-from halo_forge.report.ranking_text import shows_differences
-from halo_forge.report.samples_terminal import ProblemView, overview_parts
-from halo_forge.report.table_formats import to_latex, to_markdown
-from halo_forge.report.terminal import render
-from halo_forge.results.find import is_shell_pattern
-from halo_forge.results.inspecting import Overview, overview_of, samples_in
+from halo_forge.report.content.caveat_text import named_caveat_lines, remark_line
+from halo_forge.report.content.ranking_text import shows_differences
+from halo_forge.report.files.comparison_formats import to_csv, to_json
+from halo_forge.report.files.table_formats import to_latex, to_markdown
+from halo_forge.report.terminal import comparison as comparison_terminal
+from halo_forge.report.terminal.comparison import gate_texts
+from halo_forge.report.terminal.result import render
+from halo_forge.report.terminal.samples import ProblemView, overview_parts
+from halo_forge.results.reading.find import is_shell_pattern
+from halo_forge.results.reading.inspecting import Overview, overview_of, samples_in
 from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import is_greedy, stage_numbers

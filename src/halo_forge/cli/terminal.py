@@ -18,10 +18,10 @@ from rich.text import Text
 
 from halo_forge.cli import STOPPED
 from halo_forge.host import program, shell_join
-from halo_forge.models.remote.credentials import without_secret
-from halo_forge.report.console import TextConsole, next_step, wrapped
-from halo_forge.report.plan_text import full_text, to_json
-from halo_forge.report.progress import Display
+from halo_forge.models.remote.connecting.credentials import without_secret
+from halo_forge.report.content.plan_text import full_text, to_json
+from halo_forge.report.terminal.console import TextConsole, next_step, wrapped
+from halo_forge.report.terminal.progress import Display
 from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject
 from halo_forge.types.events import WARNING_LABEL, Listener

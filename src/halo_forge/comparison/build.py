@@ -25,7 +25,7 @@ from halo_forge.comparison.statistics import by_group, difference, holm, score_g
 from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
-from halo_forge.results.caveats import caveats_of
+from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.revisions import other_revision
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.stages import is_greedy

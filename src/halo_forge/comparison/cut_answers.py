@@ -17,9 +17,9 @@ from halo_forge.comparison.limited_episodes import (
     spread_over_failures,
     unequal_limits,
 )
-from halo_forge.results.caveats import caveats_of
+from halo_forge.results.caveats.finding import caveats_of
+from halo_forge.results.caveats.token_limits import limit_of
 from halo_forge.results.schema import ProblemCount, Result
-from halo_forge.results.token_limits import limit_of
 from halo_forge.results.tries import first_try
 
 _CUT_KINDS = ("cut_off", "only_reasoning", "context_full")

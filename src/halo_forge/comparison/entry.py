@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import product
 
-from halo_forge._util.files import stem
+from halo_forge._util.readers.files import stem
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.checks import common_problems, obstacles, remarks
@@ -18,7 +18,7 @@ from halo_forge.comparison.odd_runs import not_named, without_odd_runs
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.metrics import Metric
-from halo_forge.results.find import ResultSource, with_unique_names
+from halo_forge.results.reading.find import ResultSource, with_unique_names
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.store.identity import join_differences

@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from halo_forge.errors import ResultFileError, pluralise
-from halo_forge.results.companion_files import files_of_result, scope_of, stored_problems
 from halo_forge.results.failure_facts import failed_tests
+from halo_forge.results.reading.companion_files import files_of_result, scope_of, stored_problems
 from halo_forge.results.schema import Result
 from halo_forge.store.following import StoreFollower
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from halo_forge.comparison.checks import obstacles
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.results.find import (
+from halo_forge.results.reading.find import (
     LoadedResults,
     ResultSource,
     is_shell_pattern,
@@ -17,9 +17,9 @@ from halo_forge.results.find import (
     results_in_subfolders,
     with_unique_names,
 )
+from halo_forge.results.reading.unfinished import files_of_run
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order, is_greedy, stage_numbers
-from halo_forge.results.unfinished import files_of_run
 
 _SHOWN_FILES = 6
 

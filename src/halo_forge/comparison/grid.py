@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from itertools import chain, filterfalse
 from pathlib import Path
 
-from halo_forge._util.files import stem
+from halo_forge._util.readers.files import stem
 from halo_forge.errors import quote_path
-from halo_forge.results.find import result_of_run
+from halo_forge.results.reading.find import result_of_run
 from halo_forge.results.schema import Result
 
 # A file in a suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.

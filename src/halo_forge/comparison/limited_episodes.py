@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from halo_forge.models.base import is_url
-from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
+from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
 from halo_forge.results.schema import Result
 from halo_forge.types.episode import LIMIT_ENDINGS, Ending
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from halo_forge.comparison.checks import obstacles
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE, by_benchmark
 from halo_forge.errors import quote_path
-from halo_forge.results.find import LoadedResults, ResultSource, is_shell_pattern, with_unique_names
+from halo_forge.results.reading.find import LoadedResults, ResultSource, is_shell_pattern, with_unique_names
 from halo_forge.results.schema import Result
 
 

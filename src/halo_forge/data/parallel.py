@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
-from halo_forge._util.threads import periodically
+from halo_forge._util.processes.threads import periodically
 from halo_forge.errors import stop_if_cancelled
 from halo_forge.types import Problem
 from halo_forge.types.events import REDRAW_S

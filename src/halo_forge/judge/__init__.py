@@ -18,8 +18,8 @@ from contextlib import closing, suppress
 from typing import Any
 from weakref import WeakSet
 
-from halo_forge._util.child import after_fork
-from halo_forge._util.closing import Closeable
+from halo_forge._util.processes.child import after_fork
+from halo_forge._util.processes.closing import Closeable
 from halo_forge.errors import UserError, reword_options_in_errors
 from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.rows import read_row

@@ -6,9 +6,9 @@ from collections.abc import Collection, Sequence
 from typing import Protocol
 
 from halo_forge.models.base import Capabilities, ContinuesAnswers, Engine, LoadsModel, capabilities, runs_on_this_cpu
-from halo_forge.models.fim import KnowsTokens
 from halo_forge.models.messages import Prompt
-from halo_forge.models.prompt_style import prompt_choice
+from halo_forge.models.prompts.fim import KnowsTokens
+from halo_forge.models.prompts.prompt_style import prompt_choice
 
 
 class LocalEngine(Engine, LoadsModel, ContinuesAnswers, KnowsTokens, Protocol):

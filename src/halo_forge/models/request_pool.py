@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.processes.threads import start_daemon
 from halo_forge.errors import GenerationStopped
 from halo_forge.models.messages import Reply, Request, ready_request
 

@@ -19,11 +19,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.json_errors import describe_json_error
+from halo_forge._util.readers.json_errors import describe_json_error
 from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.errors import ModelError, NeedsNewRun, os_errors
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
-from halo_forge.models.prompting import style_of
+from halo_forge.models.prompts.prompting import style_of
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
 from halo_forge.types.usage import MAX_SAMPLE_TOKENS
 from halo_forge.version import __version__

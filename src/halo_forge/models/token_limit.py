@@ -1,7 +1,7 @@
 """How many tokens an answer may have.
 
 This belongs to a run, and is the same for every engine. What a request to a server says is up to
-`halo_forge.models.remote.request_limit`.
+`halo_forge.models.remote.limits.request_limit`.
 """
 
 from __future__ import annotations

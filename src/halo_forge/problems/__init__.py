@@ -5,8 +5,11 @@
 A name takes precedence over a file of the same name; write ``./demo`` for the file. All validation happens on loading,
 so users of a `ProblemSet` need not repeat it.
 
-Most modules of this package read one data set or format, and `halo_forge.problems.samples` reads existing samples.
-Nothing here judges code. The only code that is run is a loader whose path the caller gives (`loaders`).
+Nothing here judges code. The only code that is run is a loader whose path the caller gives.
+
+- `sets` has the named sets, and `datasets` the layouts of training sets. `storage` downloads and caches them.
+- `own_files` reads a user's file, and `cases` infers what its cases mean. `checks` finds what is wrong with a set.
+- `projects`, `kattis` and `exercism` read problems that are folders, and `samples` reads existing answers.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from dataclasses import replace
 from functools import partial
 
 from halo_forge.problems.base import ProblemSet, load_selected
-from halo_forge.problems.keys import Keys
+from halo_forge.problems.own_files.keys import Keys
 from halo_forge.problems.selection import Selection
 
 __all__ = ["ProblemSet", "load_problems", "problem_set_names"]

@@ -1,7 +1,7 @@
 """The types `ProblemSet` and `Format`, and `build_set`, which turns the records of a file into a problem set.
 
 A format lists the keys it reads and converts one record to one `Problem`. `build_set` checks that ids are unique.
-Records come from `halo_forge._util.files`.
+Records come from `halo_forge._util.readers.files`.
 """
 
 from __future__ import annotations
@@ -13,14 +13,14 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 
 from halo_forge._util.counting import counted
-from halo_forge._util.files import Record, Source, reject_nan
+from halo_forge._util.readers.files import Record, Source, reject_nan
 from halo_forge.errors import ProblemFileError, closest, pluralise, quote
-from halo_forge.problems.characters import escape_invalid_characters, may_have_invalid_characters
-from halo_forge.problems.findings import FileFinding, FindingCollector, caveats_of
+from halo_forge.problems.checks.findings import FileFinding, FindingCollector, caveats_of
 from halo_forge.problems.ids import IdIndex, WantedIds, positional_id
-from halo_forge.problems.reading import Reading
+from halo_forge.problems.own_files.characters import escape_invalid_characters, may_have_invalid_characters
+from halo_forge.problems.own_files.reading import Reading
 from halo_forge.problems.selection import ALL, Selection, Selector
-from halo_forge.problems.spill import Spill, size_of_tests
+from halo_forge.problems.storage.spill import Spill, size_of_tests
 from halo_forge.types import Caveat, JSONObject, Limits, Problem
 from halo_forge.types.plan import Download
 

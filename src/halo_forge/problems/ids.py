@@ -11,7 +11,7 @@ import re
 import unicodedata
 from collections.abc import Collection, Iterable, Mapping
 
-from halo_forge._util.files import Item
+from halo_forge._util.readers.files import Item
 
 _POSITIONAL = re.compile(r"(line|item|row)-[0-9]+")
 

@@ -19,35 +19,31 @@ from importlib import metadata
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.files import Record, Source, is_of_a_run, open_file, read_records, stem
-from halo_forge._util.loader_names import is_loader, without_function
+from halo_forge._util.readers.files import Record, Source, is_of_a_run, open_file, read_records, stem
+from halo_forge._util.readers.loader_names import is_loader, without_function
 from halo_forge.errors import ProblemFileError, UserError, convert_errors, quote, quote_path
-from halo_forge.problems import (
+from halo_forge.problems import exercism, kattis, rows
+from halo_forge.problems.base import Format, ProblemSet, UnreadableRows, build_set
+from halo_forge.problems.exercism import polyglot
+from halo_forge.problems.own_files import exact, folders, jsonl
+from halo_forge.problems.own_files.keys import NO_KEYS, Keys, keys_of, likely_key
+from halo_forge.problems.own_files.loaders import folders_in_name, open_loader, starter_loader
+from halo_forge.problems.own_files.nested import unnested
+from halo_forge.problems.own_files.reading import REFERENCE_WORDS, Reading
+from halo_forge.problems.selection import ALL, Selection
+from halo_forge.problems.sets import (
     composed,
     easy_go,
-    exact,
-    exercism,
-    folders,
-    hub,
     humaneval,
     infilling,
-    jsonl,
-    kattis,
     livecodebench_files,
     long_context,
     mbxp,
-    rows,
     swe_bench,
 )
-from halo_forge.problems.base import Format, ProblemSet, UnreadableRows, build_set
-from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
-from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.keys import NO_KEYS, Keys, keys_of, likely_key
-from halo_forge.problems.loaders import folders_in_name, open_loader, starter_loader
-from halo_forge.problems.nested import unnested
-from halo_forge.problems.prepared import load_prepared
-from halo_forge.problems.reading import REFERENCE_WORDS, Reading
-from halo_forge.problems.selection import ALL, Selection
+from halo_forge.problems.sets.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.problems.storage import hub
+from halo_forge.problems.storage.prepared import load_prepared
 from halo_forge.types import JSONObject, Problem
 
 SET_FILE = "problems.jsonl"  # the problem file of a set that is a directory with source trees

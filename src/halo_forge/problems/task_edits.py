@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from halo_forge._util.files import Record, Source, open_file, read_text
+from halo_forge._util.readers.files import Record, Source, open_file, read_text
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems.base import ProblemSet
 from halo_forge.types import Problem

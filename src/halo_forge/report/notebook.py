@@ -7,14 +7,14 @@ from html import escape
 from typing import Any
 
 from halo_forge.errors import pluralise
-from halo_forge.report.agent_text import is_agent
-from halo_forge.report.caveat_text import lines_of
-from halo_forge.report.console import TextConsole
+from halo_forge.report.content.agent_text import is_agent
+from halo_forge.report.content.caveat_text import lines_of
+from halo_forge.report.content.numbers import format_interval, format_percent, format_period
+from halo_forge.report.content.plan_text import brief_lines
 from halo_forge.report.escaping import printable
-from halo_forge.report.numbers import format_interval, format_percent, format_period
-from halo_forge.report.plan_text import brief_lines
-from halo_forge.report.progress import Display, progress_line
-from halo_forge.results.caveats import caveats_of
+from halo_forge.report.terminal.console import TextConsole
+from halo_forge.report.terminal.progress import Display, progress_line
+from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.types.events import Counted, Done, Event, Note, Phase, Planned, Progress, Waiting
 

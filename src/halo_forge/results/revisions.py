@@ -12,8 +12,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from halo_forge._util.loader_names import is_loader, without_function
 from halo_forge._util.privacy import with_home
+from halo_forge._util.readers.loader_names import is_loader, without_function
 from halo_forge.errors import option_of
 from halo_forge.host import shell_join
 from halo_forge.results.schema import Result

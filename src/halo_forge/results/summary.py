@@ -11,9 +11,10 @@ from dataclasses import dataclass, field
 from halo_forge._util.text import natural_sort_key
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
 from halo_forge.problems.base import ProblemSet
-from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
-from halo_forge.results.caveats import find_caveats
-from halo_forge.results.common_failure import FailureReasons
+from halo_forge.results.caveats.after_code import AfterCodeTally, could_stop_after_code
+from halo_forge.results.caveats.common_failure import FailureReasons
+from halo_forge.results.caveats.finding import find_caveats
+from halo_forge.results.caveats.symptoms import Symptoms, by_frequency
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.reserved import reservation_note
 from halo_forge.results.hardware.session import Session
@@ -35,7 +36,6 @@ from halo_forge.results.schema import (
     group_names,
 )
 from halo_forge.results.swe_bench import instance_ids
-from halo_forge.results.symptoms import Symptoms, by_frequency
 from halo_forge.results.verdicts import VerdictDigest
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.store.pending import ProblemFacts

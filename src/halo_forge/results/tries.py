@@ -14,11 +14,11 @@ from fractions import Fraction
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.results.caveats import caveats_of_tries
+from halo_forge.results.caveats.finding import caveats_of_tries
+from halo_forge.results.caveats.symptoms import Symptoms
 from halo_forge.results.revisions import MIXED_REVISIONS
 from halo_forge.results.schema import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.summary import Totals
-from halo_forge.results.symptoms import Symptoms
 from halo_forge.store import JudgedSample, RunFiles, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Prices, Problem

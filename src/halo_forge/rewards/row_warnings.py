@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable, Sequence
 
-from halo_forge.problems import set_warnings
+from halo_forge.problems.checks import set_warnings
 from halo_forge.problems.rows import findings_of
 from halo_forge.types import JSONObject, Problem, Verdict
 

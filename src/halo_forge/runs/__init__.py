@@ -1,6 +1,10 @@
 """Executes a run, from its settings to its result. Nothing here prints, or depends on the command line.
 
-`spec` says what to run, and `execute` runs it. Its samples come from a file (`from_file`) or from a model
-(`model_request`, `opened_model`, `model_work`, `generation`, in that order). It reports its progress as
-`halo_forge.types.events`. `child` does the same in a child process.
+`spec` says what to run, and `execute` runs it; `child` does so in a child process. Progress is reported as
+`halo_forge.types.events`. `dry_run`, `merge` and `updating` are the other things that can be done with a run.
+
+- `from_model` and `from_file` supply the samples.
+- `resuming` decides which stored work still holds.
+- `session` judges, counts, applies the limits, and writes the result.
+- `estimates` predicts tokens, cost and time.
 """

@@ -21,9 +21,9 @@ from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any
 
-from halo_forge._util.child import Child
-from halo_forge._util.closing import Closeable, on_failure
-from halo_forge._util.remote import ParentConnection, start_connected, to_picklable_error
+from halo_forge._util.processes.child import Child
+from halo_forge._util.processes.closing import Closeable, on_failure
+from halo_forge._util.processes.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result

@@ -11,19 +11,19 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from halo_forge._util.cache import free_bytes
+from halo_forge._util.caching.cache import free_bytes
 from halo_forge.errors import ModelError
 from halo_forge.models.preview import missing_download
-from halo_forge.runs.failing_references import checking_references, warn_about_set
-from halo_forge.runs.from_file import FileWork, FromFile
-from halo_forge.runs.inputs import ChosenProblems, preview_problems
-from halo_forge.runs.judging import Judging, open_judging
-from halo_forge.runs.model_plan import Planner
-from halo_forge.runs.model_request import ModelRequest
-from halo_forge.runs.model_work import ModelWork
-from halo_forge.runs.opened_model import open_model, refuse_too_large
-from halo_forge.runs.outputs import Outputs, check_writable, declare_named_output
-from halo_forge.runs.planning import Workload
+from halo_forge.runs.estimates.planning import Workload
+from halo_forge.runs.from_file.file_work import FileWork, FromFile
+from halo_forge.runs.from_model.model_plan import Planner
+from halo_forge.runs.from_model.model_request import ModelRequest
+from halo_forge.runs.from_model.model_work import ModelWork
+from halo_forge.runs.from_model.opened_model import open_model, refuse_too_large
+from halo_forge.runs.session.failing_references import checking_references, warn_about_set
+from halo_forge.runs.session.inputs import ChosenProblems, preview_problems
+from halo_forge.runs.session.judging import Judging, open_judging
+from halo_forge.runs.session.outputs import Outputs, check_writable, declare_named_output
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.tasks.shell import AgentWorkspaces

@@ -24,27 +24,27 @@ from halo_forge.errors import (
     stop_if_cancelled,
 )
 from halo_forge.problems.task_edits import dropped_tasks
-from halo_forge.results.caveats import MORE_TIME_ADVICE
+from halo_forge.results.caveats.finding import MORE_TIME_ADVICE
 from halo_forge.results.schema import CountedBeginning, Result
 from halo_forge.results.summary import summarize
-from halo_forge.runs.costs import with_spending
-from halo_forge.runs.counts import Counts
-from halo_forge.runs.failing_references import checking_references, warn_about_set, with_failing_references
 from halo_forge.runs.fields import parse_metrics
-from halo_forge.runs.from_file import FileWork, FromFile
-from halo_forge.runs.generation import Quotas
-from halo_forge.runs.identity import add_sandbox
-from halo_forge.runs.inputs import choose_problems
-from halo_forge.runs.judging import Judging, measure_hardware, open_judging, read_hardware_sessions
-from halo_forge.runs.model_request import ModelRequest
-from halo_forge.runs.model_work import ModelWork
-from halo_forge.runs.narrowing import narrowing_note
-from halo_forge.runs.opened_model import open_model
-from halo_forge.runs.outputs import declare_named_output
-from halo_forge.runs.publish import deliver, mark_unfinished, publish
+from halo_forge.runs.from_file.file_work import FileWork, FromFile
+from halo_forge.runs.from_model.generation import Quotas
+from halo_forge.runs.from_model.model_request import ModelRequest
+from halo_forge.runs.from_model.model_work import ModelWork
+from halo_forge.runs.from_model.opened_model import open_model
+from halo_forge.runs.from_model.tries import add_tries
+from halo_forge.runs.resuming.identity import add_sandbox
+from halo_forge.runs.session.costs import with_spending
+from halo_forge.runs.session.counts import Counts
+from halo_forge.runs.session.failing_references import checking_references, warn_about_set, with_failing_references
+from halo_forge.runs.session.inputs import choose_problems
+from halo_forge.runs.session.judging import Judging, measure_hardware, open_judging, read_hardware_sessions
+from halo_forge.runs.session.narrowing import narrowing_note
+from halo_forge.runs.session.outputs import declare_named_output
+from halo_forge.runs.session.publish import deliver, mark_unfinished, publish
+from halo_forge.runs.session.time_limit import TimeLimit
 from halo_forge.runs.spec import RunSpec
-from halo_forge.runs.time_limit import TimeLimit
-from halo_forge.runs.tries import add_tries
 from halo_forge.runs.updating import UpdateWork, in_order_of_run, needs_no_server
 from halo_forge.runs.work import RunWork, Session, WorkDone, noting_a_stop
 from halo_forge.store import RunFiles, RunStore, Scope

@@ -10,34 +10,41 @@ from functools import reduce
 from itertools import groupby, pairwise
 from operator import itemgetter
 
-from halo_forge._util.files import stem
 from halo_forge._util.privacy import with_home
+from halo_forge._util.readers.files import stem
 from halo_forge.errors import ProblemFileError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
 from halo_forge.host import local_path
 from halo_forge.metrics import Metric
-from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
+from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.problems.keys import Keys
-from halo_forge.problems.loaders import refuse_stored_loader
+from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.own_files.keys import Keys
+from halo_forge.problems.own_files.loaders import refuse_stored_loader
 from halo_forge.results import load_results
-from halo_forge.results.caveats import with_problem_count
-from halo_forge.results.companion_files import files_of_result, verdict_mismatch
-from halo_forge.results.find import is_shell_pattern
+from halo_forge.results.caveats.finding import with_problem_count
 from halo_forge.results.hardware.session import encode_session
+from halo_forge.results.reading.companion_files import files_of_result, verdict_mismatch
+from halo_forge.results.reading.find import is_shell_pattern
+from halo_forge.results.reading.unfinished import files_of_run
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder
-from halo_forge.results.unfinished import files_of_run
-from halo_forge.runs.dependencies import mark_unjudgeable
-from halo_forge.runs.identity import problem_hashes, recorded_caveats
-from halo_forge.runs.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
-from halo_forge.runs.outputs import official_outputs, page_output, result_file, result_name, run_outputs, safe_name
-from halo_forge.runs.pipeline import with_unjudgeable
-from halo_forge.runs.publish import deliver, write_page
-from halo_forge.runs.reuse import is_judged_alike, run_differences
-from halo_forge.runs.tries import add_tries
+from halo_forge.runs.from_model.tries import add_tries
+from halo_forge.runs.resuming.identity import problem_hashes, recorded_caveats
+from halo_forge.runs.resuming.reuse import is_judged_alike, run_differences
+from halo_forge.runs.session.dependencies import mark_unjudgeable
+from halo_forge.runs.session.judging import adapt_to_verifier, in_language_of, read_hardware_sessions
+from halo_forge.runs.session.outputs import (
+    official_outputs,
+    page_output,
+    result_file,
+    result_name,
+    run_outputs,
+    safe_name,
+)
+from halo_forge.runs.session.pipeline import with_unjudgeable
+from halo_forge.runs.session.publish import deliver, write_page
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.identity import (
     differences,

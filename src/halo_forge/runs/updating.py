@@ -16,22 +16,22 @@ from halo_forge._util.privacy import with_home
 from halo_forge.errors import ResultFileError, UserError, pluralise, quote_path
 from halo_forge.host import local_path
 from halo_forge.problems import ProblemSet
-from halo_forge.problems.loaders import refuse_stored_loader
+from halo_forge.problems.own_files.loaders import refuse_stored_loader
 from halo_forge.problems.registry import is_known_set
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.hardware.figures import for_solved
-from halo_forge.results.newer_edits import tasks_of
+from halo_forge.results.reading.companion_files import files_of_result
+from halo_forge.results.reading.newer_edits import tasks_of
 from halo_forge.results.schema import Result
-from halo_forge.runs.digests import prompt_digest
-from halo_forge.runs.identity import stored_settings
-from halo_forge.runs.inputs import id_file, read_ids
-from halo_forge.runs.judging import Judging, RemainingWork, judge_all
-from halo_forge.runs.model_request import ModelRequest
-from halo_forge.runs.outputs import Outputs, human_eval_lines
-from halo_forge.runs.pipeline import with_unjudgeable
+from halo_forge.runs.from_model.model_request import ModelRequest
 from halo_forge.runs.policy import RunPolicy
-from halo_forge.runs.resume import Resumption
+from halo_forge.runs.resuming.digests import prompt_digest
+from halo_forge.runs.resuming.identity import stored_settings
+from halo_forge.runs.resuming.resume import Resumption
+from halo_forge.runs.session.inputs import id_file, read_ids
+from halo_forge.runs.session.judging import Judging, RemainingWork, judge_all
+from halo_forge.runs.session.outputs import Outputs, human_eval_lines
+from halo_forge.runs.session.pipeline import with_unjudgeable
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope

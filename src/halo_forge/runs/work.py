@@ -11,11 +11,11 @@ from itertools import chain
 
 from halo_forge.errors import Cancelled, EngineError, pluralise
 from halo_forge.results.schema import Result
-from halo_forge.runs.counts import Counts
-from halo_forge.runs.judging import Judging
-from halo_forge.runs.outputs import Outputs
-from halo_forge.runs.resume import Resumption
-from halo_forge.runs.time_limit import TimeLimit
+from halo_forge.runs.resuming.resume import Resumption
+from halo_forge.runs.session.counts import Counts
+from halo_forge.runs.session.judging import Judging
+from halo_forge.runs.session.outputs import Outputs
+from halo_forge.runs.session.time_limit import TimeLimit
 from halo_forge.store import JudgedSample, RunStore, Scope
 from halo_forge.store.order import SampleOrder
 from halo_forge.store.record import ModelRecord, RunRecord

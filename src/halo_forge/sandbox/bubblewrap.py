@@ -31,7 +31,7 @@ from collections.abc import Iterator
 from importlib.util import find_spec
 from pathlib import Path
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError, SandboxError, SandboxKilled, last_line
 from halo_forge.sandbox.base import WORKDIR, Command, Tier, Volume, VolumeSession, Zygote

@@ -25,7 +25,7 @@ from dataclasses import replace
 from pathlib import Path
 from weakref import WeakSet
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.verbose import is_verbose
 from halo_forge.errors import JudgeError, SandboxError, SandboxKilled, Shortage
 from halo_forge.sandbox import proc

@@ -21,7 +21,7 @@ import time
 from collections.abc import Callable, Collection
 from pathlib import Path
 
-from halo_forge._util.clock import RunningClock
+from halo_forge._util.processes.clock import RunningClock
 from halo_forge.errors import JudgeError, stop_if_cancelled
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import UNLIMITED_S, WORKDIR, Command

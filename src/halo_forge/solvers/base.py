@@ -1,4 +1,4 @@
-"""The interface of a solver, which is a way to get samples from a model. `halo_forge.runs.solvers` lists them."""
+"""The interface of a solver, which is a way to get samples from a model. `runs.from_model.solvers` lists them."""
 
 from __future__ import annotations
 

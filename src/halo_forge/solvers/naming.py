@@ -6,7 +6,7 @@ import keyword
 import re
 from typing import TYPE_CHECKING
 
-from halo_forge._util.facts import remembered
+from halo_forge._util.caching.facts import remembered
 from halo_forge.answers.extract.choice import MAX_TEST_CHARS, called_by
 from halo_forge.answers.extract.code import Code
 from halo_forge.types import Language, Problem

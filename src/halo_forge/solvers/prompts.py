@@ -17,9 +17,9 @@ from collections.abc import Iterable
 
 from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.answers.extract.function_end import FunctionEnd
-from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Message, Prompt
+from halo_forge.models.prompts import fim
 from halo_forge.solvers.naming import name_hint
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, thinking
 

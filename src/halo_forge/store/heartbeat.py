@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from halo_forge._util.threads import periodically
+from halo_forge._util.processes.threads import periodically
 from halo_forge.host import container_host
 
 _EVERY_S, _DEAD_AFTER_S = 5.0, 30.0

@@ -1,7 +1,7 @@
 """Adds to the record of an earlier release what that release did not write. It runs when a record is read.
 
 The numbers here are history, so they don't follow today's defaults. Hashes can't be converted without the problems or
-the model that they stand for; `halo_forge.runs.stored_run` does that when a run is opened.
+the model that they stand for; `halo_forge.runs.resuming.stored_run` does that when a run is opened.
 """
 
 from __future__ import annotations

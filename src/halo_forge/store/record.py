@@ -15,7 +15,7 @@ from halo_forge.store import migrations
 from halo_forge.store.sections import KEEPS_KEY, Section
 from halo_forge.types import JSONObject, PromptStyle
 
-FORMAT = 6  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
+FORMAT = 6  # increase it when a reader of problems is fixed, see `halo_forge.runs.resuming.earlier_versions`
 VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 
 LimitOrigin = Literal["default", "former_default", "chosen"]
@@ -158,9 +158,9 @@ class ProblemsRecord(Section):
     edits: dict[str, list[str]] = field(default_factory=dict)  # see `halo_forge.problems.task_edits`
 
     hashes: dict[str, str] = field(default_factory=dict)  # `Problem.hash`
-    prompts: dict[str, str] = field(default_factory=dict)  # `halo_forge.runs.identity.prompt_hash`
+    prompts: dict[str, str] = field(default_factory=dict)  # `halo_forge.runs.resuming.identity.prompt_hash`
     forms: dict[str, str] = field(default_factory=dict)  # "code" or "prose"
-    asked: dict[str, str] = field(default_factory=dict)  # see `halo_forge.runs.digests`
+    asked: dict[str, str] = field(default_factory=dict)  # see `halo_forge.runs.resuming.digests`
     judged: dict[str, str] = field(default_factory=dict)
     unedited: dict[str, str] = field(default_factory=dict)  # `Problem.hash` of an edited task without its edits
 

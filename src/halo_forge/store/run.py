@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import asdict, replace
 from pathlib import Path
 
-from halo_forge._util.closing import Closeable
+from halo_forge._util.processes.closing import Closeable
 from halo_forge.store import files as disk
 from halo_forge.store.files import Appender, RunFiles
 from halo_forge.store.following import line_at

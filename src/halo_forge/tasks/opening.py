@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 
-from halo_forge._util.closing import Closeable, on_failure
+from halo_forge._util.processes.closing import Closeable, on_failure
 from halo_forge.sandbox.base import named_tier
 from halo_forge.sandbox.environment import raise_open_files
 from halo_forge.sandbox.registry import FairSandbox, open_sandbox

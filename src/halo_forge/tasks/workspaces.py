@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.workspace import File, Workspace

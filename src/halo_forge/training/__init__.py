@@ -1,5 +1,5 @@
 """Trains models with RAFT (`raft`) or supervised fine-tuning (`sft`), and exports data and models (`exporting`).
 
-The other modules are shared: the settings, the split of problems, the selection of samples, and the examples.
-`trainer` is the child process that runs the training.
+Both kinds of training share the settings (`spec`), the split of problems (`split`), the examples to learn (`examples`),
+and the plan for the machine (`machine`). `trainer` is the child process that runs the training.
 """

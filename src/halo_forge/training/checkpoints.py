@@ -12,13 +12,13 @@ from dataclasses import asdict, dataclass
 from functools import cached_property
 from pathlib import Path
 
-from halo_forge._util.cache import file_sha256
+from halo_forge._util.caching.cache import file_sha256
 from halo_forge.errors import StoreError
-from halo_forge.models.directories import resolve
+from halo_forge.models.weights.directories import resolve
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document
 from halo_forge.training import done_marker
-from halo_forge.training.examples import read_examples
+from halo_forge.training.examples.tokenized import read_examples
 from halo_forge.training.job import Job, TrainingStep, TrainSettings
 from halo_forge.types import JSONObject
 

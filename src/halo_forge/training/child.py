@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 
-from halo_forge._util.child import Child, python_module
-from halo_forge._util.hangs import HangWatch
+from halo_forge._util.processes.child import Child, python_module
+from halo_forge._util.processes.hangs import HangWatch
 from halo_forge.errors import ChildHung, stop_if_cancelled
 from halo_forge.models.base import limit_openmp_spinning
 

@@ -10,8 +10,8 @@ import json
 from collections.abc import Iterable
 from pathlib import Path
 
-from halo_forge._util.cache import file_sha256
-from halo_forge._util.known_hashes import known_sha256
+from halo_forge._util.caching.cache import file_sha256
+from halo_forge._util.caching.known_hashes import known_sha256
 from halo_forge.errors import StoreError
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document

@@ -9,8 +9,9 @@ from collections.abc import Container, Sequence
 from dataclasses import replace
 
 from halo_forge.errors import ProblemFileError, UserError, pluralise, quote
-from halo_forge.problems import easy_go, load_problems, mbxp
-from halo_forge.problems.fingerprints import Fingerprint, among
+from halo_forge.problems import load_problems
+from halo_forge.problems.checks.fingerprints import Fingerprint, among
+from halo_forge.problems.sets import easy_go, mbxp
 from halo_forge.training.split import Split, overlap
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note

@@ -16,8 +16,8 @@ from statistics import mean, median
 from typing import NamedTuple
 
 from halo_forge.errors import TrainingError, pluralise
-from halo_forge.models.cards import card_count, card_variables
-from halo_forge.models.description import why_not_4_bits
+from halo_forge.models.hardware.cards import card_count, card_variables
+from halo_forge.models.weights.description import why_not_4_bits
 from halo_forge.store import files
 from halo_forge.store.lines import decode_as, encode_document
 from halo_forge.training.enums import DEFAULT_LAYERS, Layers
@@ -362,7 +362,7 @@ class Job:
 
     Attributes:
         base: directory of the weights that training starts from.
-        examples: file written by `halo_forge.training.examples.write_examples`.
+        examples: file written by `halo_forge.training.examples.tokenized.write_examples`.
         place: the output directory for `ADAPTER`, `FINAL_MODEL`, `FIGURES` and the checkpoints.
         processes: the number of training processes, one for each GPU.
         trial: make a single step, only to see whether everything works.

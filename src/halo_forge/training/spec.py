@@ -14,13 +14,13 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import AfterValidator, BeforeValidator, ValidationInfo, field_validator, model_validator
 
 from halo_forge.errors import UserError, option_of, quote
-from halo_forge.models.cards import card_count, chosen_count
+from halo_forge.models.hardware.cards import card_count, chosen_count
 from halo_forge.runs.fields import PathName, Settings, allowed, comma_separated, parsed_by, several
 from halo_forge.runs.spec import MAX_SAMPLES, Gpus, RunSettings, StyleName
 from halo_forge.training.enums import DEFAULT_LAYERS, NOT_FOR_RAFT, Control, Keep, KeepMerged, Layers, References
 from halo_forge.training.held_out import TRAINING_SETS
 from halo_forge.training.job import DEFAULT_BATCH, DEFAULT_STEPS, SEED_LIMIT, TrainSettings
-from halo_forge.training.machine_plan import Choices
+from halo_forge.training.machine.machine_plan import Choices
 from halo_forge.training.teacher import Teacher, parse_teacher_options
 from halo_forge.types import PromptStyle
 

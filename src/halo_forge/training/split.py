@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from halo_forge._util.counting import counted
 from halo_forge.errors import ProblemFileError, pluralise
-from halo_forge.problems.fingerprints import Fingerprint, is_commit, matches, normalised
+from halo_forge.problems.checks.fingerprints import Fingerprint, is_commit, matches, normalised
 from halo_forge.types import Problem
 
 

@@ -1,6 +1,6 @@
 """``--teacher``: the settings of the model that writes the first cycle's samples.
 
-The teacher's samples are an ordinary run. `halo_forge.training.examples` rewrites them for the student.
+The teacher's samples are an ordinary run. `halo_forge.training.examples.tokenized` rewrites them for the student.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from typing import Any, get_args
 
 from halo_forge.errors import ModelError, UserError, did_you_mean
 from halo_forge.models.base import ReasoningEffort
-from halo_forge.models.cards import GpuChoice
 from halo_forge.models.controls import CONTROLS
+from halo_forge.models.hardware.cards import GpuChoice
 from halo_forge.models.registry import ENGINES, TORCH_ENGINES, EngineRequest, check_request
-from halo_forge.models.remote.address import as_url
-from halo_forge.models.remote.keys import check_keys
-from halo_forge.runs.costs import require_server
+from halo_forge.models.remote.connecting.address import as_url
+from halo_forge.models.remote.connecting.keys import check_keys
 from halo_forge.runs.fields import several
+from halo_forge.runs.session.costs import require_server
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import started_run

@@ -8,6 +8,6 @@ from pkgutil import resolve_name
 
 
 def render(renderer: str, value: object) -> str:
-    """Call `renderer`, such as ``"halo_forge.report.plan_text:full_text"``, with `value`."""
+    """Call `renderer`, such as ``"halo_forge.report.content.plan_text:full_text"``, with `value`."""
     text: str = resolve_name(renderer)(value)
     return text

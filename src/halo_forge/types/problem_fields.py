@@ -1,6 +1,6 @@
 """What each field of a `Problem` declares: whether it is hashed, decides a verdict, and is sent to a judge.
 
-`Problem.hash`, `halo_forge.runs.digests` and `halo_forge.problems.wire` follow these declarations.
+`Problem.hash`, `halo_forge.runs.resuming.digests` and `halo_forge.problems.wire` follow these declarations.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The row that a loader yields, as a type for editors. `halo_forge.problems.exact` validates it."""
+"""The row that a loader yields, as a type for editors. `halo_forge.problems.own_files.exact` validates it."""
 
 from pathlib import Path
 from typing import Any, Literal, Required, TypedDict

@@ -1,6 +1,6 @@
 """The cache of precompiled headers. `halo_forge.verifiers.toolchain_files` has what is needed for every program.
 
-Precompiled headers are built on demand and limited in size; one that is in use is locked (`halo_forge._util.cache`).
+Precompiled headers are built on demand and limited in size; one that is in use is locked (`_util.caching.cache`).
 The thread that first needs a missing header builds it and waits for it, because the CPUs are busy judging anyway.
 Threads that need the same header during that time compile without it.
 """
@@ -19,7 +19,7 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from halo_forge._util.cache import cache_path, cached_directory, evict, lock_directory, remove_directory
+from halo_forge._util.caching.cache import cache_path, cached_directory, evict, lock_directory, remove_directory
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import Command

@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from halo_forge._util.cache import cache_path, exclusive_lock, hold, unwritable_message
+from halo_forge._util.caching.cache import cache_path, exclusive_lock, hold, unwritable_message
 from halo_forge._util.counting import announced
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError, convert_errors, stop_if_cancelled

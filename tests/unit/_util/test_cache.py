@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge._util.cache import cached_directory, evict
+from halo_forge._util.caching.cache import cached_directory, evict
 
 
 @pytest.fixture(autouse=True)

@@ -14,12 +14,12 @@ from pathlib import Path
 import psutil
 import pytest
 
-from halo_forge._util.child import Child, python_module
+from halo_forge._util.processes.child import Child, python_module
 from support.patience import SOON_S
 
 PARENT = """
 import os, sys, time
-from halo_forge._util.child import Child
+from halo_forge._util.processes.child import Child
 child = Child(["/bin/sh", "-c", "sleep 100 & echo $$ $!; wait"], stdout=-1, grace_s=int(sys.argv[1]))
 if (fork := os.fork()) == 0:
     time.sleep(100)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 
 
 def test_only_a_failure_is_cleaned_up_after() -> None:

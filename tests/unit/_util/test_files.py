@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge._util.files import Source, is_of_a_run, open_file, read_items, read_toml
+from halo_forge._util.readers.files import Source, is_of_a_run, open_file, read_items, read_toml
 from halo_forge.errors import UserError
 from halo_forge.store import RunFiles
 
@@ -48,7 +48,7 @@ def test_a_wrong_byte_in_a_list_is_not_blamed_on_its_first_line() -> None:
 def test_the_list_of_a_published_set_may_have_any_size(
     content: bytes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("halo_forge._util.files.MAX_LINE_BYTES", 5)
+    monkeypatch.setattr("halo_forge._util.readers.files.MAX_LINE_BYTES", 5)
     (tmp_path / "p.json").write_bytes(content)
     source = Source(str(tmp_path / "p.json"), UserError, limits_lines=False)
     with open_file(source.name, source) as stream:

@@ -8,11 +8,11 @@ from unittest import mock
 
 import pytest
 
-from halo_forge._util import known_hashes
-from halo_forge._util.cache import file_sha256, part_directory
-from halo_forge._util.known_hashes import known_sha256
-from halo_forge.models.directories import Checkpoint
-from halo_forge.models.gguf import sha256_of
+from halo_forge._util.caching import known_hashes
+from halo_forge._util.caching.cache import file_sha256, part_directory
+from halo_forge._util.caching.known_hashes import known_sha256
+from halo_forge.models.weights.directories import Checkpoint
+from halo_forge.models.weights.gguf import sha256_of
 
 
 @pytest.fixture

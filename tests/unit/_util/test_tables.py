@@ -15,7 +15,7 @@ from pyarrow import ipc, parquet
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.problems.samples import read_samples
-from halo_forge.runs.inputs import choose_problems
+from halo_forge.runs.session.inputs import choose_problems
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types import Case, Problem
 

@@ -65,7 +65,7 @@ def test_a_stopped_rejudging_says_how_to_keep_its_verdicts(
     require_sandbox()
     write_answers(a=[RIGHT])
     run()
-    monkeypatch.setattr("halo_forge.runs.generation.judge_all", stop)
+    monkeypatch.setattr("halo_forge.runs.from_model.generation.judge_all", stop)
     with pytest.raises(Cancelled):
         benchmark._execute(spec(rejudge=True), ScoreOptions(samples_file="unused", prompts="p.jsonl", context=None))
     assert "; leave out --rejudge too, to keep the new verdicts" in " ".join(capsys.readouterr().err.split())

@@ -26,7 +26,7 @@ from halo_forge.cli.options import (
 from halo_forge.cli.other_names import with_our_names
 from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
 from halo_forge.errors import UserError
-from halo_forge.runs.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
+from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
 from halo_forge.runs.spec import RunSettings, SampleFileSettings
 from halo_forge.training.enums import NOT_FOR_RAFT
 from halo_forge.training.exporting.spec import ExportSettings

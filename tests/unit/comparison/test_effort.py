@@ -10,8 +10,8 @@ from scipy.stats import permutation_test
 
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.effort import _ratio
-from halo_forge.report.comparison_formats import to_json
-from halo_forge.report.effort_text import effort_sentences
+from halo_forge.report.content.effort_text import effort_sentences
+from halo_forge.report.files.comparison_formats import to_json
 from halo_forge.results.schema import Effort, ProblemCount, Result
 
 COSTS = [0.2, 0.5, 3.1, 0.4, 0.9, 0.3, 1.7, 0.6, 0.25, 0.8, 1.1, 0.45]

@@ -14,7 +14,7 @@ from scipy.stats import binomtest
 from halo_forge.comparison import Candidate, GateOutcome, Requirement, Rule, compare
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.errors import UserError
-from halo_forge.report.gate_text import gate_lines
+from halo_forge.report.content.gate_text import gate_lines
 from support.comparing import RUN, changed, discordant, result
 
 PASSED, FAILED, UNDECIDED = GateOutcome.PASSED, GateOutcome.FAILED, GateOutcome.UNDECIDED

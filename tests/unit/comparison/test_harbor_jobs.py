@@ -11,7 +11,7 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.problems import load_problems
-from halo_forge.report.comparison_formats import to_json
+from halo_forge.report.files.comparison_formats import to_json
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.report.view.site import Site

@@ -12,11 +12,11 @@ import pytest
 
 from halo_forge.comparison import Comparison, Leaderboard, compare, leaderboard
 from halo_forge.errors import UserError
-from halo_forge.models.gguf import file_size
-from halo_forge.report.comparison_formats import to_csv, to_json
+from halo_forge.models.weights.gguf import file_size
+from halo_forge.report.files.comparison_formats import to_csv, to_json
+from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.html import to_html
-from halo_forge.report.table_formats import to_latex, to_markdown
-from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.results.schema import Result
 from support.comparing import RUN, changed, result, write_result
 from support.storing import judged_line

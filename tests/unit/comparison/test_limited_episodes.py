@@ -9,9 +9,9 @@ import pytest
 
 from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.comparison.entry import side_by_side
-from halo_forge.report.comparison_text import headline
+from halo_forge.experiments.contenders import StoredResult
+from halo_forge.report.content.comparison_text import headline
 from halo_forge.results.schema import Result
-from halo_forge.runs.experiments.contenders import StoredResult
 from support.comparing import RUN, changed, result
 
 

@@ -9,8 +9,8 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.comparison.build import paired
+from halo_forge.experiments.contenders import StoredResult
 from halo_forge.results.schema import Result
-from halo_forge.runs.experiments.contenders import StoredResult
 from support.comparing import RUN, changed, result
 from support.harbor import write_job
 

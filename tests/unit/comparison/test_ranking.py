@@ -13,8 +13,8 @@ from halo_forge.comparison.entry import tabulate
 from halo_forge.comparison.selection import is_above_0, level, winners_against
 from halo_forge.errors import UserError
 from halo_forge.metrics import mean_over_sets, mean_pass_at_k
-from halo_forge.report.comparison_formats import to_json
-from halo_forge.report.ranking_text import table_order
+from halo_forge.report.content.ranking_text import table_order
+from halo_forge.report.files.comparison_formats import to_json
 from support.comparing import changed, result, write_result
 
 

@@ -12,7 +12,8 @@ from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE, as_grid
 from halo_forge.comparison.interim import Evidence, Look, Question
 from halo_forge.comparison.resources import RESOURCES, trade_offs
-from halo_forge.report import decision_text, table_formats
+from halo_forge.report.files import table_formats
+from halo_forge.report.terminal import decision as decision_text
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate

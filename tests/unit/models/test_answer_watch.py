@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.models.answer_watch import AnswerWatch
+from halo_forge.models.decoding.answer_watch import AnswerWatch
 from halo_forge.types.thinking import MARKS, Marks
 from support.writer import prose
 

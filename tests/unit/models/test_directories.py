@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import ModelError
-from halo_forge.models.adapter_caveats import adapter_caveats
 from halo_forge.models.base import is_hub_id
-from halo_forge.models.directories import Checkpoint, resolve
+from halo_forge.models.weights.adapter_caveats import adapter_caveats
+from halo_forge.models.weights.directories import Checkpoint, resolve
 
 
 def no_hub(hub_id: str) -> Path:

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 import pytest
 
 from halo_forge.errors import ModelError, UserError
-from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.prompts import fim
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.types import Language, Problem
 

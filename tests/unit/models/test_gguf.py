@@ -10,7 +10,7 @@ import pytest
 from gguf import GGMLQuantizationType, GGUFWriter, dequantize, quantize
 
 from halo_forge.errors import ModelError
-from halo_forge.models.gguf import file_size, output_rows, read_header
+from halo_forge.models.weights.gguf import file_size, output_rows, read_header
 
 
 def string(text: str) -> bytes:

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from halo_forge.cli.handlers import doctor_engines
-from halo_forge.models import gpu, gpu_advice
-from halo_forge.models.gpu import MachineGpu, TorchStatus, Vendor
-from halo_forge.models.gpu_advice import install_extra, torch_remedy
+from halo_forge.models.hardware import gpu, gpu_advice
+from halo_forge.models.hardware.gpu import MachineGpu, TorchStatus, Vendor
+from halo_forge.models.hardware.gpu_advice import install_extra, torch_remedy
 
 STRIX_HALO = MachineGpu(Vendor.AMD, target="gfx1151")
 PYPI_TORCH = TorchStatus("2.13.0+cu130", cuda="13.0", reason="Found no NVIDIA driver on your system")

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.models.gguf import file_size, sha256_of
-from halo_forge.models.gpu_advice import triton_advice
+from halo_forge.models.hardware.gpu_advice import triton_advice
 from halo_forge.models.llamacpp import program
 from halo_forge.models.llamacpp.build import used_gpus
 from halo_forge.models.vllm.process import options_for_retry
+from halo_forge.models.weights.gguf import file_size, sha256_of
 
 CARD = "NVIDIA GeForce RTX 4060"
 

@@ -13,10 +13,10 @@ from packaging.version import Version
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.hub import cached, fetch, progress_bar
 from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import EngineRequest, check_request, find_model
-from halo_forge.runs.inputs import download_model
+from halo_forge.models.weights.hub import cached, fetch, progress_bar
+from halo_forge.runs.session.inputs import download_model
 from halo_forge.types.events import ignore
 from support.loopback_hub import Trouble, hub_with
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.errors import ModelError
-from halo_forge.models.hub_gguf import HubGGUF, models_among
 from halo_forge.models.registry import find_model
+from halo_forge.models.weights.hub_gguf import HubGGUF, models_among
 
 SPLIT = ["Q8_0/Coder-Q8_0-00001-of-00002.gguf", "Q8_0/Coder-Q8_0-00002-of-00002.gguf"]
 NAMES = (

@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 from gguf import GGUFWriter
 
-from halo_forge.models.gguf import GGUFHeader, read_header
 from halo_forge.models.llamacpp import kv_cache
 from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.library import parameters
 from halo_forge.models.llamacpp.long_context import with_long_context
 from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.weights.gguf import GGUFHeader, read_header
 
 USUAL = {
     "block_count": 6, "embedding_length": 64, "attention.head_count": 4, "attention.head_count_kv": 2,

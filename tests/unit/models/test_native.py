@@ -13,7 +13,7 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.models.llamacpp import native, source
-from halo_forge.runs.opening_notes import faster_build_note
+from halo_forge.runs.from_model.opening_notes import faster_build_note
 
 ZEN_5, ZEN_3 = {"avx2", "avx512f", "avx512_vnni"}, {"avx2"}
 

@@ -12,8 +12,8 @@ import pytest
 from halo_forge._util.network import proxy_for
 from halo_forge.errors import UserError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.remote.address import Address
-from halo_forge.models.remote.credentials import Credentials, parse_headers
+from halo_forge.models.remote.connecting.address import Address
+from halo_forge.models.remote.connecting.credentials import Credentials, parse_headers
 from halo_forge.models.remote.engine import OpenAIEngine
 from support.https import serving_files
 from support.proxies import proxying

@@ -14,9 +14,9 @@ import pytest
 
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
+from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.engine import OpenAIEngine
-from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import (
     Anomaly,

@@ -6,7 +6,7 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import is_url
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.answers.protocols import find_protocol
 from halo_forge.errors import ModelError
-from halo_forge.models.remote.model_names import is_other_model
+from halo_forge.models.remote.discovery.model_names import is_other_model
 from halo_forge.types import Anomaly, FinishReason, PromptStyle, Sample
 from support.asking import CODE, PROBLEM, ask
 from support.serving import Act, Body, answer, delta, error, right, serving, stream

@@ -9,8 +9,8 @@ import pytest
 
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models.base import SamplingSettings, capabilities
-from halo_forge.models.remote.address import parse_address
-from halo_forge.models.remote.credentials import Credentials
+from halo_forge.models.remote.connecting.address import parse_address
+from halo_forge.models.remote.connecting.credentials import Credentials
 from halo_forge.models.remote.engine import OpenAIEngine, default_sampling
 from halo_forge.runs.fields import parse_request_fields
 from halo_forge.types import Anomaly

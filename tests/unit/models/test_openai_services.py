@@ -11,9 +11,9 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import GenerationRequest, SamplingSettings, omitted_settings
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
+from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.engine import OpenAIEngine
-from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SamplingOverrides
 from support.services import KEY, SERVICES, TEXT, Service, ServiceServer, running

@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import FewShot, SamplingSettings, sample_form
-from halo_forge.models.prompting import style_of
+from halo_forge.models.prompts.prompting import style_of
 from halo_forge.solvers.prompts import chat_messages, completion_text, longest_answer, longest_prompt, stop_sequences
 from halo_forge.types import Language, Problem, PromptStyle, SampleForm, SamplingOverrides
 

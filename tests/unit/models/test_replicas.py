@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import EngineError, EngineUnfit, UserError
-from halo_forge.models.cards import card_variables, check_launcher
+from halo_forge.models.hardware.cards import card_variables, check_launcher
 from halo_forge.models.messages import Prompt, Request
 from support.delayed_engine import delayed_replicas, install
 

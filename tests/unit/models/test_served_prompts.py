@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.types import PromptStyle
 from support.serving import Body, serving

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.models.token_healing import PROBE_TOKENS
-from halo_forge.results.answer_faults import AnswerFault, fault_of
+from halo_forge.models.prompts.token_healing import PROBE_TOKENS
+from halo_forge.results.caveats.answer_faults import AnswerFault, fault_of
 from halo_forge.types import Outcome, PromptStyle, Sample, Verdict
 from support.asking import CODE, PROBLEM, ask
 from support.serving import Act, Body, answer, delta, serving, stream

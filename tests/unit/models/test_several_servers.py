@@ -13,9 +13,9 @@ import pytest
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed
 from halo_forge.models.remote import load_balancing
-from halo_forge.models.remote.address import Address, parse_addresses
+from halo_forge.models.remote.connecting.address import Address, parse_addresses
+from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.engine import OpenAIEngine
-from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.models.remote.load_balancing import open_load_balancer
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample

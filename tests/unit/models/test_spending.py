@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.models.remote.listed_prices import published_prices, with_listed_cost
-from halo_forge.models.remote.token_counts import read_usage
+from halo_forge.models.remote.apis.token_counts import read_usage
+from halo_forge.models.remote.discovery.listed_prices import published_prices, with_listed_cost
 from halo_forge.models.spending import Booking, Spending
 from halo_forge.store import RunFiles
 from halo_forge.store.spending import SpendingLog, read_spent

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.answers.extract import THINKING_CUT, Refusal, extract_program
-from halo_forge.models.prompting import think_tokens, truncate_at_stop
+from halo_forge.models.prompts.prompting import think_tokens, truncate_at_stop
 from halo_forge.types import Language, Outcome, Problem, Sample
 
 PROBLEM = Problem("p", "Print 1.", Language.PYTHON)

@@ -9,7 +9,7 @@ import pytest
 from openai.lib.streaming.chat import ChatCompletionStreamState
 from openai.types.chat import ChatCompletionChunk
 
-from halo_forge.models.remote.reply import Choice, ReplyReader
+from halo_forge.models.remote.apis.reply import Choice, ReplyReader
 from support.serving import Body, delta
 
 LS, PWD = '{"command": "ls"}', '{"command": "pwd"}'

@@ -11,7 +11,9 @@ import pytest
 from tools.easy_go import own_problems
 
 from halo_forge.errors import ProblemFileError
-from halo_forge.problems import easy_go, jsonl, load_problems
+from halo_forge.problems import load_problems
+from halo_forge.problems.own_files import jsonl
+from halo_forge.problems.sets import easy_go
 from halo_forge.training.split import overlap
 
 ROW = {
@@ -27,7 +29,7 @@ FILES = (easy_go.TEST_FILE, easy_go.TRAINING_FILE)
 def test_every_other_test_problem_is_public_and_shows_no_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = "".join(json.dumps(ROW | {"task_id": f"MBGP/{number}"}) + "\n" for number in range(1000)).encode()
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr("halo_forge._util.download.download", lambda url: file)
+    monkeypatch.setattr("halo_forge._util.caching.download.download", lambda url: file)
     monkeypatch.setattr(easy_go, "MBXP_SHA256", hashlib.sha256(file).hexdigest())
     problems = load_problems("easy-go").problems
     assert [problem.category for problem in problems] == ["mbxp", "composed"] * 100

@@ -18,9 +18,9 @@ from pyarrow import parquet
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems, registry
-from halo_forge.problems.benchmarks import BENCHMARKS
-from halo_forge.problems.hub import HubSet
 from halo_forge.problems.selection import Selection
+from halo_forge.problems.sets.benchmarks import BENCHMARKS
+from halo_forge.problems.storage.hub import HubSet
 from halo_forge.types import Language, TestStyle
 from support.loopback_hub import REVISION, Trouble, hub_with
 
@@ -247,7 +247,7 @@ PARTS = {f"datasets/me/large/test-{name}.jsonl": OWN.replace(b'"a"', f'"{name}"'
 def test_a_download_that_does_not_fit_is_refused_before_it_begins(
     serve: Serve, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("halo_forge.problems.hub.free_bytes", lambda path: 10 * 10**9)
+    monkeypatch.setattr("halo_forge.problems.storage.hub.free_bytes", lambda path: 10 * 10**9)
     trouble = Trouble(stated_bytes=5 * 10**9)
     with serve(PARTS, None, trouble):
         with pytest.raises(ProblemFileError, match=r"GB of data set 'me/large' have to be fetched.*without --shuffle"):
@@ -282,7 +282,7 @@ def test_a_split_that_only_some_configurations_have(serve: Serve) -> None:
 
 
 def test_a_row_of_a_hubs_set_may_be_longer_than_one_of_a_file(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge._util.files.MAX_LINE_BYTES", 1000)
+    monkeypatch.setattr("halo_forge._util.readers.files.MAX_LINE_BYTES", 1000)
     row = {"prompt": "x" * 2000}
     with serve({"datasets/org/large/test.jsonl": json.dumps(row).encode()}):
         assert [record.data for record in HubSet("org/large", REVISION, ("test.jsonl",)).records()] == [row]

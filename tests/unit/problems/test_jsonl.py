@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from halo_forge._util import files as problem_files
-from halo_forge._util.decoding import NUL_MESSAGE
+from halo_forge._util.readers import files as problem_files
+from halo_forge._util.readers.decoding import NUL_MESSAGE
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.types import (

@@ -8,7 +8,8 @@ import pytest
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.metrics import mean_pass_at_k, mean_rate
-from halo_forge.problems import load_problems, long_context
+from halo_forge.problems import load_problems
+from halo_forge.problems.sets import long_context
 
 
 def test_the_set_never_changes_and_a_shorter_one_is_its_start() -> None:

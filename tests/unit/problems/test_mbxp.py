@@ -13,8 +13,14 @@ from tools.mbcpp_strong import FEWEST_TESTS, REVIEW
 
 import halo_forge as hf
 from halo_forge.errors import ProblemFileError
-from halo_forge.problems import load_problems, mbxp
-from halo_forge.problems.shown_tests import copies_shown_tests, looks_up_tests, shown_tests_warning, shows_all_tests
+from halo_forge.problems import load_problems
+from halo_forge.problems.checks.shown_tests import (
+    copies_shown_tests,
+    looks_up_tests,
+    shown_tests_warning,
+    shows_all_tests,
+)
+from halo_forge.problems.sets import mbxp
 from halo_forge.types import Sample, SampleForm
 
 VALUES = {7: 21, 12: 36, 40: 120}
@@ -34,7 +40,7 @@ FILE = "".join(json.dumps(ROW | {"task_id": f"MBCPP/{number}"}) + "\n" for numbe
 @pytest.fixture
 def published(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr("halo_forge._util.download.download", lambda url: FILE)
+    monkeypatch.setattr("halo_forge._util.caching.download.download", lambda url: FILE)
     with pytest.raises(ProblemFileError, match="has the wrong hash"):
         load_problems("mbcpp")
     monkeypatch.setattr(mbxp, "_SHA256", hashlib.sha256(FILE).hexdigest())

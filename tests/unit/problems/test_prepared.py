@@ -12,12 +12,13 @@ from typing import Any
 
 import pytest
 
-from halo_forge._util.cache import own_entries, part_directory
+from halo_forge._util.caching.cache import own_entries, part_directory
 from halo_forge.errors import ProblemFileError
-from halo_forge.problems import base, load_problems, prepared, registry
-from halo_forge.problems.fingerprints import Fingerprint
+from halo_forge.problems import base, load_problems, registry
+from halo_forge.problems.checks.fingerprints import Fingerprint
 from halo_forge.problems.rows import read_row
-from halo_forge.runs.digests import verdict_digest
+from halo_forge.problems.storage import prepared
+from halo_forge.runs.resuming.digests import verdict_digest
 from support.running import write_lines
 
 FORMATS = sorted(path for path in (Path(__file__).parents[2] / "golden/formats").rglob("*.jsonl"))

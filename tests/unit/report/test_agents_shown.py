@@ -9,11 +9,14 @@ import pytest
 from rich.console import Console, RenderableType
 
 from halo_forge.comparison import Comparison, compare
-from halo_forge.report import comparison_terminal, notebook, progress, terminal
-from halo_forge.report.comparison_formats import to_json
-from halo_forge.report.table_formats import to_markdown
+from halo_forge.report import notebook
+from halo_forge.report.files.comparison_formats import to_json
+from halo_forge.report.files.table_formats import to_markdown
+from halo_forge.report.terminal import comparison as comparison_terminal
+from halo_forge.report.terminal import progress
+from halo_forge.report.terminal import result as terminal
 from halo_forge.results.schema import Result
-from halo_forge.runs.counts import Counts
+from halo_forge.runs.session.counts import Counts
 from halo_forge.types import Caveat, Sample
 from halo_forge.types.episode import Ending, EpisodeProgress
 from support.comparing import changed, discordant, result

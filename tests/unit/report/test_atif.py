@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from halo_forge.report.atif import _agent_step
+from halo_forge.report.files.atif import _agent_step
 from halo_forge.types.episode import Call, Step
 
 

@@ -1,6 +1,6 @@
 """A caveat is shown as prominently as it can move the score."""
 
-from halo_forge.report.caveat_text import lines_of, named_caveat_lines
+from halo_forge.report.content.caveat_text import lines_of, named_caveat_lines
 from halo_forge.results.schema import Result, SampleCount
 from halo_forge.types import Caveat
 

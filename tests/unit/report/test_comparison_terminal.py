@@ -13,10 +13,10 @@ from rich.console import Console
 from halo_forge.comparison import Requirement, Rule, compare
 from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.types import Comparison
-from halo_forge.report.comparison_terminal import render
-from halo_forge.report.comparison_text import against_baseline, headline, sentence
-from halo_forge.report.numbers import format_bound, format_p, format_points
-from halo_forge.report.table_formats import to_latex, to_markdown
+from halo_forge.report.content.comparison_text import against_baseline, headline, sentence
+from halo_forge.report.content.numbers import format_bound, format_p, format_points
+from halo_forge.report.files.table_formats import to_latex, to_markdown
+from halo_forge.report.terminal.comparison import render
 from support.comparing import changed, discordant, result, write_result
 
 

@@ -5,7 +5,7 @@ import subprocess
 
 from rich.console import Console
 
-from halo_forge.report.console import next_step, wrapped
+from halo_forge.report.terminal.console import next_step, wrapped
 
 TERMINAL = Console(file=io.StringIO(), width=40, force_terminal=True)
 PIPE = Console(file=io.StringIO(), width=40, force_terminal=False)

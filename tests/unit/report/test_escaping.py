@@ -13,13 +13,13 @@ from rich.text import Text
 
 from halo_forge.comparison import Comparison
 from halo_forge.comparison.build import build_comparison
-from halo_forge.report.chart_data import Curve
-from halo_forge.report.comparison_formats import to_csv
-from halo_forge.report.console import TextConsole
-from halo_forge.report.figures import _pass_at_k_figure, figures
-from halo_forge.report.table_formats import to_latex, to_markdown
-from halo_forge.report.terminal import plain_table
-from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.report.content.chart_data import Curve
+from halo_forge.report.files.comparison_formats import to_csv
+from halo_forge.report.files.figures import _pass_at_k_figure, figures
+from halo_forge.report.files.table_formats import to_latex, to_markdown
+from halo_forge.report.terminal.console import TextConsole
+from halo_forge.report.terminal.result import plain_table
+from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.types import Estimate
 from support.comparing import discordant, result
 

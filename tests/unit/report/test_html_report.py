@@ -18,14 +18,14 @@ from halo_forge._util.truncate import CUT, LEFT_OUT
 from halo_forge.comparison import Requirement, Rule
 from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.types import Comparison
-from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.report.chart_data import curves, outcome_bars
+from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.report.content.chart_data import curves, outcome_bars
 from halo_forge.report.html import to_html
 from halo_forge.report.html.charts import line_chart, outcome_chart, pass_at_k_chart
 from halo_forge.report.html.packing import LARGEST_BYTES, Packed, pack
 from halo_forge.report.html.task_starts import task_starts
-from halo_forge.results.companion_files import ResultEvidence, StoredAnswer
 from halo_forge.results.failure_facts import outline_of
+from halo_forge.results.reading.companion_files import ResultEvidence, StoredAnswer
 from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject, Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step

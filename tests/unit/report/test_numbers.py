@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.report.comparison_text import energy_cell
-from halo_forge.report.numbers import format_count, format_significant
+from halo_forge.report.content.comparison_text import energy_cell
+from halo_forge.report.content.numbers import format_count, format_significant
 
 
 @pytest.mark.parametrize(

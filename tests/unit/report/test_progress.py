@@ -11,9 +11,9 @@ import pytest
 from rich.console import Console
 
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.report import progress
-from halo_forge.report.progress import Display, progress_line, render
-from halo_forge.runs.counts import Counts
+from halo_forge.report.terminal import progress
+from halo_forge.report.terminal.progress import Display, progress_line, render
+from halo_forge.runs.session.counts import Counts
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.types.events import Counted, Done, Note, Waiting
 from halo_forge.types.running import AnswerSoFar, RunningAnswer, RunningAnswers

@@ -17,10 +17,10 @@ from rich.console import Console
 from halo_forge.cli.commands.benchmark import ReportOptions
 from halo_forge.cli.handlers.report import find_summary, report_raft
 from halo_forge.errors import ResultFileError, UserError
+from halo_forge.report.content.raft_text import dropped_table
 from halo_forge.report.html import raft_to_html
 from halo_forge.report.html.charts import rates_chart
-from halo_forge.report.raft_terminal import render
-from halo_forge.report.raft_text import dropped_table
+from halo_forge.report.terminal.raft import render
 from halo_forge.results.raft_run import UNLIKE, read_run
 from halo_forge.training.raft.page import write_raft_page
 from halo_forge.types import Estimate, JSONObject

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from halo_forge.report.raft_terminal import render
-from halo_forge.report.raft_text import difference_in_words, headroom, sentences
+from halo_forge.report.content.raft_text import difference_in_words, headroom, sentences
+from halo_forge.report.terminal.raft import render
 from halo_forge.results.raft_run import PairedDifference, is_summary, read_run
 from halo_forge.types import JSONObject
 from support.raft_summaries import of_one_cycle, summary, untested, with_sham, without_dev, without_sham

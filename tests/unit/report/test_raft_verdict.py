@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.report.raft_text import sentences, verdict_sentence, warning_lines
+from halo_forge.report.content.raft_text import sentences, verdict_sentence, warning_lines
 from halo_forge.results.raft_run import BETTER, GAIN, OVER_SHAM, UNDECIDED, WORSE, read_run
 from support.raft_summaries import summary
 

@@ -12,9 +12,9 @@ from halo_forge.cli.handlers import report
 from halo_forge.comparison import compare
 from halo_forge.comparison.entry import leaderboard
 from halo_forge.errors import UserError
-from halo_forge.report.comparison_terminal import render
-from halo_forge.report.ranking_summary import compared_lines, practical_choice
-from halo_forge.report.table_formats import to_markdown
+from halo_forge.report.content.ranking_summary import compared_lines, practical_choice
+from halo_forge.report.files.table_formats import to_markdown
+from halo_forge.report.terminal.comparison import render
 from halo_forge.results.schema import Result
 from halo_forge.types.caveat_kinds import Severity
 from support.comparing import RUN, changed, result, write_result

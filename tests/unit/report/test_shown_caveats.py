@@ -12,13 +12,15 @@ from halo_forge.cli.printing import print_comparison
 from halo_forge.comparison import compare, leaderboard, side_by_side
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question
-from halo_forge.report import comparison_terminal, decision_text, raft_terminal
-from halo_forge.report.comparison_formats import to_csv, to_json
-from halo_forge.report.console import TextConsole
+from halo_forge.report.files.comparison_formats import to_csv, to_json
+from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.html import raft_to_html, to_html
-from halo_forge.report.table_formats import to_latex, to_markdown
-from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.report.terminal import comparison as comparison_terminal
+from halo_forge.report.terminal import decision as decision_text
+from halo_forge.report.terminal import raft as raft_terminal
+from halo_forge.report.terminal.console import TextConsole
 from halo_forge.results.raft_run import read_run
+from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.types import Caveat
 from support.comparing import RUN, changed, discordant, result
 from support.raft_summaries import summary

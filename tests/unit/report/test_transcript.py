@@ -6,11 +6,11 @@ from dataclasses import astuple
 
 import pytest
 
-from halo_forge.report.agent_text import FACT_LABELS
-from halo_forge.report.samples_terminal import ProblemView
-from halo_forge.report.transcript import failure_text, repetitions
+from halo_forge.report.content.agent_text import FACT_LABELS
+from halo_forge.report.content.transcript import failure_text, repetitions
+from halo_forge.report.terminal.samples import ProblemView
 from halo_forge.results.failure_facts import Fact
-from halo_forge.results.inspecting import ProblemSamples
+from halo_forge.results.reading.inspecting import ProblemSamples
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.problems.base import ProblemSet
-from halo_forge.results.answer_faults import AnswerFault, fault_of, is_code_cut, remedy
+from halo_forge.results.caveats.answer_faults import AnswerFault, fault_of, is_code_cut, remedy
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.solvers.prompts import COMPLETE_FUNCTION

@@ -10,15 +10,15 @@ from rich.console import Console
 
 from halo_forge.comparison.resources import RESOURCES
 from halo_forge.problems.base import ProblemSet
+from halo_forge.problems.checks.vacuous_tests import has_vacuous_test
 from halo_forge.problems.projects.commits import SHOWS_TESTS
-from halo_forge.problems.vacuous_tests import has_vacuous_test
-from halo_forge.report.agent_text import effort_lines
-from halo_forge.report.terminal import next_steps, render
-from halo_forge.results.caveats import caveats_of
+from halo_forge.report.content.agent_text import effort_lines
+from halo_forge.report.terminal.result import next_steps, render
+from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import with_tries
-from halo_forge.runs.pipeline import with_unjudgeable
+from halo_forge.runs.session.pipeline import with_unjudgeable
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import decode_judged, encode_judged
 from halo_forge.types import (

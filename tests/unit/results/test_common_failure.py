@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.results.common_failure import FailureReasons
+from halo_forge.results.caveats.common_failure import FailureReasons
 from halo_forge.results.schema import CommonFailure
 from halo_forge.types import (
     Anomaly,

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 import halo_forge as hf
-from halo_forge.problems.jsonl import StoredProblem, to_stored
+from halo_forge.problems.own_files.jsonl import StoredProblem, to_stored
 from halo_forge.problems.references import changed_files
-from halo_forge.report.console import TextConsole
-from halo_forge.report.terminal import render
+from halo_forge.report.terminal.console import TextConsole
+from halo_forge.report.terminal.result import render
 from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts, outline_of
-from halo_forge.results.inspecting import Overview
+from halo_forge.results.reading.inspecting import Overview
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import decode_as, encode_line
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict

@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.errors import ResultFileError
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import evidence_of
+from halo_forge.results.reading.companion_files import evidence_of
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.types import JSONObject
 from support.comparing import write_result

@@ -12,13 +12,13 @@ from halo_forge.cli.commands.benchmark import ReportOptions
 from halo_forge.cli.handlers.report import files_of, report_results
 from halo_forge.comparison import tabulate
 from halo_forge.errors import ResultFileError, UserError
-from halo_forge.problems.jsonl import to_stored
-from halo_forge.report.atif import episodes_of
-from halo_forge.report.samples_terminal import ProblemView
+from halo_forge.problems.own_files.jsonl import to_stored
+from halo_forge.report.files.atif import episodes_of
+from halo_forge.report.terminal.samples import ProblemView
 from halo_forge.report.view.reader import RunReader
 from halo_forge.results import evidence_of, load_results
-from halo_forge.results.companion_files import stored_outlines
-from halo_forge.results.inspecting import overview_of, samples_in, samples_of
+from halo_forge.results.reading.companion_files import stored_outlines
+from halo_forge.results.reading.inspecting import overview_of, samples_in, samples_of
 from halo_forge.results.schema import AgentCount, LaterTry, ProblemCount, Result, RunState, TokenCount, Unfinished
 from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore

@@ -9,7 +9,7 @@ import pytest
 
 from halo_forge.comparison import leaderboard
 from halo_forge.comparison.checks import setting_differences
-from halo_forge.results.caveats import caveats_of
+from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.revisions import how_to_judge_again, other_revision
 from halo_forge.results.schema import ProblemCount, Result, SampleCount
 from halo_forge.version import JUDGE_REVISION

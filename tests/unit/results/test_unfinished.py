@@ -13,16 +13,16 @@ import pytest
 from halo_forge.comparison import Comparison, GateOutcome, Rule, tabulate
 from halo_forge.errors import ResultFileError, UserError
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.jsonl import to_stored
+from halo_forge.problems.own_files.jsonl import to_stored
+from halo_forge.report.content.tries_text import gain_lines
 from halo_forge.report.html import evidences_of, to_html
-from halo_forge.report.tries_text import gain_lines
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import evidence_of
-from halo_forge.results.inspecting import overview_of, samples_of
+from halo_forge.results.reading.companion_files import evidence_of
+from halo_forge.results.reading.inspecting import overview_of, samples_of
+from halo_forge.results.reading.unfinished import Restart, RunWatch, files_of_run, read_unfinished, state_of
 from halo_forge.results.schema import Result, RunState, Unfinished
 from halo_forge.results.summary import summarize
-from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, read_unfinished, state_of
 from halo_forge.store import JudgedSample, RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts

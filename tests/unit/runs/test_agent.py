@@ -12,10 +12,11 @@ import pytest
 from halo_forge.errors import StoreError
 from halo_forge.judge.hosts.capacity import PROGRAM_FOOTPRINT, SHELL_FOOTPRINT, EpisodeCapacity, EpisodeFootprint
 from halo_forge.models.base import Capabilities
-from halo_forge.runs import episodes, step_limit
-from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.execute import execute
-from halo_forge.runs.solvers import choose_solver
+from halo_forge.runs.from_model import episodes
+from halo_forge.runs.from_model.agent import agent_solver
+from halo_forge.runs.from_model.solvers import choose_solver
+from halo_forge.runs.resuming import step_limit
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.program import installation
 from halo_forge.solvers.program.definition import read_program

@@ -12,7 +12,7 @@ import pytest
 
 from halo_forge.errors import Cancelled, EngineError, JudgeError, StoreError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
-from halo_forge.runs.pipeline import Pipeline, generate_missing, missing_requests
+from halo_forge.runs.session.pipeline import Pipeline, generate_missing, missing_requests
 from halo_forge.store import GeneratedSample, RunStore, Times
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge

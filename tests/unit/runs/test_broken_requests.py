@@ -20,11 +20,11 @@ from halo_forge.comparison import side_by_side
 from halo_forge.errors import Cancelled
 from halo_forge.models import request_pool
 from halo_forge.models.remote import engine
-from halo_forge.models.remote.address import Address
-from halo_forge.models.remote.http import RetryPolicy
-from halo_forge.models.remote.listed_prices import Pricing
+from halo_forge.models.remote.connecting.address import Address
+from halo_forge.models.remote.connecting.http import RetryPolicy
+from halo_forge.models.remote.discovery.listed_prices import Pricing
 from halo_forge.models.spending import Spending
-from halo_forge.report.plan_text import full_text
+from halo_forge.report.content.plan_text import full_text
 from halo_forge.runs.execute import execute
 from halo_forge.types.events import Progress
 from support.patience import SOON_S

@@ -15,14 +15,14 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import EngineError
-from halo_forge.models.remote.listed_prices import published_prices, service_prices
-from halo_forge.models.remote.token_counts import read_usage
+from halo_forge.experiments.decide import decide
+from halo_forge.experiments.decide_settings import DecideSettings
+from halo_forge.experiments.suite import run_suite
+from halo_forge.experiments.suite_file import read_suite
+from halo_forge.models.remote.apis.token_counts import read_usage
+from halo_forge.models.remote.discovery.listed_prices import published_prices, service_prices
 from halo_forge.models.spending import Booking, Spending
-from halo_forge.report.plan_text import full_text
-from halo_forge.runs.experiments.decide import decide
-from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.experiments.suite import run_suite
-from halo_forge.runs.experiments.suite_file import read_suite
+from halo_forge.report.content.plan_text import full_text
 from halo_forge.solvers.program.spending import within_limit
 from halo_forge.training.spec import RaftSettings
 from halo_forge.types import Prices, Sample

@@ -10,8 +10,8 @@ import pytest
 
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import Reply
-from halo_forge.runs.counts import Counts
-from halo_forge.runs.early_warning import warn_on_truncated_thinking
+from halo_forge.runs.from_model.early_warning import warn_on_truncated_thinking
+from halo_forge.runs.session.counts import Counts
 from halo_forge.store import Scope
 from halo_forge.types import Anomaly, FinishReason, Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Ending, Episode, EpisodeProgress
@@ -25,7 +25,7 @@ SAMPLE = Sample("a", 0, "", n_tokens=20)
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     clock = SimpleNamespace(now=100.0)
-    monkeypatch.setattr("halo_forge.runs.counts.time", SimpleNamespace(monotonic=lambda: clock.now))
+    monkeypatch.setattr("halo_forge.runs.session.counts.time", SimpleNamespace(monotonic=lambda: clock.now))
     return clock
 
 

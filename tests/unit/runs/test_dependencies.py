@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import ProblemSet
-from halo_forge.problems.findings import caveats_of
-from halo_forge.runs import dependencies
-from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
-from halo_forge.runs.judging import adapt_to_verifier
+from halo_forge.problems.checks.findings import caveats_of
+from halo_forge.runs.session import dependencies
+from halo_forge.runs.session.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
+from halo_forge.runs.session.judging import adapt_to_verifier
 from halo_forge.tasks.dependencies import store
 from halo_forge.types import Case, Caveat, Language, Problem
 from support.running import Events, refusal

@@ -22,7 +22,7 @@ from halo_forge.models.controls import CONTROLS
 from halo_forge.results.revisions import how_to_judge_again, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
-from halo_forge.runs.reuse import run_differences
+from halo_forge.runs.resuming.reuse import run_differences
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.store.record import RunRecord
 from halo_forge.training.spec import RaftSpec

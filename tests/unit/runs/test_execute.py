@@ -17,10 +17,10 @@ from halo_forge.errors import Cancelled, EngineError, JudgedDifferently, ModelEr
 from halo_forge.models import registry
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
-from halo_forge.runs import publish
 from halo_forge.runs.execute import execute
-from halo_forge.runs.identity import problem_hashes
-from halo_forge.runs.judging import Judging, adapt_to_verifier
+from halo_forge.runs.resuming.identity import problem_hashes
+from halo_forge.runs.session import publish
+from halo_forge.runs.session.judging import Judging, adapt_to_verifier
 from halo_forge.sandbox.base import Tier
 from halo_forge.store.order import SampleOrder
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
@@ -331,7 +331,8 @@ def test_a_run_that_cannot_start_writes_nothing(settings: dict[str, Any], messag
 
 
 def test_an_engine_refuses_options_that_it_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr("halo_forge.runs.opened_model.download_model")  # the refusal comes before any download
+    # The refusal comes before any download.
+    monkeypatch.delattr("halo_forge.runs.from_model.opened_model.download_model")
     assert refusal(run, concurrency=2, kind=ModelError).startswith("--concurrency is for servers")
     assert refusal(run, engine_option="a=1", kind=ModelError).startswith("--engine-option is for the engines")
     assert refusal(run, engine="nothing", kind=ModelError).startswith("unknown engine 'nothing'")
@@ -440,7 +441,7 @@ def test_a_result_names_a_cluster_only_if_it_has_judged_in_some_session(machines
         tiers={"elsewhere"}, description=lambda: {"machines": machines}, reset_counts=lambda: None
     )
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("halo_forge.runs.judging.Judging", partial(Judging, cluster=cluster))
+        patch.setattr("halo_forge.runs.session.judging.Judging", partial(Judging, cluster=cluster))
         first, _ = run()
     for result in (first, run()[0]):
         assert result.setting("sandbox", "also") == (["elsewhere"] if machines else None)

@@ -20,9 +20,9 @@ import json, re, sys, threading
 from itertools import islice
 from pathlib import Path
 
-from halo_forge.runs.pipeline import Pipeline
-from halo_forge.runs.sample_file import CountedSamples
-from halo_forge.runs.counts import Counts
+from halo_forge.runs.session.pipeline import Pipeline
+from halo_forge.runs.from_file.sample_file import CountedSamples
+from halo_forge.runs.session.counts import Counts
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples import read_samples
 from halo_forge.store import GeneratedSample, RunStore, Times

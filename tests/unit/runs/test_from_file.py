@@ -17,7 +17,7 @@ import pytest
 from halo_forge.errors import Cancelled, SampleFileError
 from halo_forge.problems import load_problems
 from halo_forge.runs.execute import execute
-from halo_forge.runs.sample_file import CountedSamples, changed_sample
+from halo_forge.runs.from_file.sample_file import CountedSamples, changed_sample
 from halo_forge.store import RunStore
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec

@@ -10,17 +10,17 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import EngineUnfit, ModelError
-from halo_forge.models import fim
+from halo_forge.experiments.stage_spec import StageSpec
 from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings
-from halo_forge.models.prompt_style import PromptChoice
+from halo_forge.models.prompts import fim
+from halo_forge.models.prompts.prompt_style import PromptChoice
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource
 from halo_forge.problems import load_problems
-from halo_forge.runs import opened_model, opening_notes
 from halo_forge.runs.execute import execute
-from halo_forge.runs.experiments.stage_spec import StageSpec
-from halo_forge.runs.inputs import choose_problems
-from halo_forge.runs.judging import open_judging
-from halo_forge.runs.model_request import ModelRequest
+from halo_forge.runs.from_model import opened_model, opening_notes
+from halo_forge.runs.from_model.model_request import ModelRequest
+from halo_forge.runs.session.inputs import choose_problems
+from halo_forge.runs.session.judging import open_judging
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.prompts import longest_prompt
 from halo_forge.store import RunStore

@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import ModelError, ProblemFileError
-from halo_forge.models import hub
-from halo_forge.models.built_in import MODELS, BuiltInModel
 from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.models.weights import hub
+from halo_forge.models.weights.built_in import MODELS, BuiltInModel
 from halo_forge.problems import load_problems
-from halo_forge.runs import inputs
-from halo_forge.runs.inputs import choose_problems, download_model, id_file, load_few_shot, read_ids, trainable
+from halo_forge.runs.session import inputs
+from halo_forge.runs.session.inputs import choose_problems, download_model, id_file, load_few_shot, read_ids, trainable
 from halo_forge.store.record import ShardRecord
 from halo_forge.types import Language, Problem
 from halo_forge.types.events import Done, Waiting

@@ -12,7 +12,7 @@ import pytest
 
 from halo_forge.answers.extract import program_digest
 from halo_forge.errors import JudgeError, UserError
-from halo_forge.runs.pipeline import Pipeline
+from halo_forge.runs.session.pipeline import Pipeline
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
 from halo_forge.types import Anomaly, CustomTest, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.problem import Turn

@@ -13,8 +13,8 @@ from huggingface_hub import constants
 import halo_forge as hf
 from halo_forge.comparison.checks import remarks
 from halo_forge.problems import load_problems
-from halo_forge.problems.benchmarks import BENCHMARKS
-from halo_forge.runs.publish import write_comparison_page
+from halo_forge.problems.sets.benchmarks import BENCHMARKS
+from halo_forge.runs.session.publish import write_comparison_page
 from halo_forge.training.raft.execute import dry_run
 from halo_forge.training.spec import FullSpec
 from halo_forge.types import JSONObject

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.runs.experiments.suite_file import suite_of
+from halo_forge.experiments.suite_file import suite_of
 from support.asking import ask
 from support.limited import Limited, task
 from support.running import files_in, passes, problem, read_json, refusal, run, write_lines

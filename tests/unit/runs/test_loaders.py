@@ -16,13 +16,13 @@ from halo_forge.cli.container.sharing import shared_by
 from halo_forge.cli.roles import roles_of
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
-from halo_forge.problems.exact import ExactCase, ExactRecord
 from halo_forge.problems.ground_truth import ground_truth_of
+from halo_forge.problems.own_files.exact import ExactCase, ExactRecord
 from halo_forge.problems.projects.keys import ProjectRecord
 from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.merge import merge
-from halo_forge.training.sft import _data_hash
-from halo_forge.training.sft_data import as_problem_set
+from halo_forge.training.sft.data import as_problem_set
+from halo_forge.training.sft.execute import _data_hash
 from halo_forge.types import Limits
 from halo_forge.types.rows import CallRow, ProjectRow, RunRow
 from support.problem_files import fault
@@ -101,7 +101,7 @@ def test_rows_are_streamed_and_limited_in_size(monkeypatch: pytest.MonkeyPatch) 
     loader(start=f"def endless():\n    while True: yield {ROW | {'id': None}}")
     assert len(load_problems("load.py:endless", 2).problems) == 2
 
-    monkeypatch.setattr("halo_forge._util.files.MAX_LINE_BYTES", 10)
+    monkeypatch.setattr("halo_forge._util.readers.files.MAX_LINE_BYTES", 10)
     assert "larger than" in fault("load.py:endless")
 
 

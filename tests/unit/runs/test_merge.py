@@ -13,12 +13,12 @@ import pytest
 from halo_forge.errors import Cancelled
 from halo_forge.models.base import Capabilities
 from halo_forge.problems import load_problems
-from halo_forge.problems.fingerprints import Fingerprint
+from halo_forge.problems.checks.fingerprints import Fingerprint
 from halo_forge.results.schema import Result
-from halo_forge.runs import inputs
 from halo_forge.runs.execute import execute
+from halo_forge.runs.from_model.model_work import ModelWork
 from halo_forge.runs.merge import merge
-from halo_forge.runs.model_work import ModelWork
+from halo_forge.runs.session import inputs
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Caveat, Problem
@@ -159,7 +159,7 @@ def test_what_only_the_machines_of_the_shards_knew_is_merged_too(monkeypatch: py
     """The model has learned a and b, c does not fit its context, and d cannot be judged where its shard runs."""
     write_problems("abcd")
     learned = [Fingerprint.of(problem) for problem in load_problems("p.jsonl", 2).problems]
-    monkeypatch.setattr("halo_forge.runs.opened_model.learned_by", lambda source: learned)
+    monkeypatch.setattr("halo_forge.runs.from_model.opened_model.learned_by", lambda source: learned)
     unused = Caveat("adapter_unused", "the adapter changes nothing")
     caveats_of = ModelWork.caveats
     monkeypatch.setattr(ModelWork, "caveats", lambda *arguments: [*caveats_of(*arguments), unused])

@@ -18,9 +18,9 @@ from halo_forge.errors import Cancelled, ToolchainError, stop_if_cancelled
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
 from halo_forge.problems.rows import read_row
-from halo_forge.report.plan_text import brief_lines, full_text
-from halo_forge.runs.identity import problem_hashes
+from halo_forge.report.content.plan_text import brief_lines, full_text
 from halo_forge.runs.merge import merge
+from halo_forge.runs.resuming.identity import problem_hashes
 from halo_forge.solvers.prompts import chat_messages, completion_text
 from halo_forge.training.raft.execute import _checked_problems, _choose_problems
 from halo_forge.training.spec import FullSpec, RaftSpec

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import StoreError
-from halo_forge.runs import outputs
-from halo_forge.runs.outputs import (
+from halo_forge.runs.session import outputs
+from halo_forge.runs.session.outputs import (
     result_file,
     validate_figures_folder,
 )
@@ -101,7 +101,7 @@ def test_a_page_replaces_only_our_own_page() -> None:
 
 
 def test_a_folder_has_to_be_writable(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge.report.figures.check_installed", lambda: None)
+    monkeypatch.setattr("halo_forge.report.files.figures.check_installed", lambda: None)
     assert (validate_figures_folder(None), validate_figures_folder("new"), validate_figures_folder(".")) == (
         None,
         Path("new"),

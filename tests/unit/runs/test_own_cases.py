@@ -14,9 +14,9 @@ import pytest
 from halo_forge import Judge, rewards
 from halo_forge.comparison.checks import _problem_differences
 from halo_forge.problems import load_problems
+from halo_forge.problems.checks.set_warnings import findings_in
 from halo_forge.problems.ground_truth import ground_truth_of
 from halo_forge.problems.rows import read_row
-from halo_forge.problems.set_warnings import findings_in
 from halo_forge.problems.wire import WireProblem, to_wire
 from halo_forge.rewards.row_warnings import RowWarnings
 from halo_forge.runs.dry_run import dry_run

@@ -11,9 +11,9 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.runs import dry_run
-from halo_forge.runs.episode_estimates import with_typical_usage
-from halo_forge.runs.planning import Workload, estimated_tokens, suitable_max_tokens
-from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.runs.estimates.episode_estimates import with_typical_usage
+from halo_forge.runs.estimates.planning import Workload, estimated_tokens, suitable_max_tokens
+from halo_forge.runs.estimates.precision import half_width, smallest_difference
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.store import RunFiles

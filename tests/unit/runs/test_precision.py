@@ -9,7 +9,7 @@ from scipy.special import expit
 
 from halo_forge.comparison.statistics import difference
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.runs.estimates.precision import half_width, smallest_difference
 
 POPULATION = 50_000
 

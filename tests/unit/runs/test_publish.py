@@ -13,7 +13,7 @@ from halo_forge.problems import load_problems
 from halo_forge.results.schema import LaterTry
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY
-from halo_forge.runs.publish import deliver, track, write_page
+from halo_forge.runs.session.publish import deliver, track, write_page
 from halo_forge.store import RunFiles, RunStore, Times
 from halo_forge.types import Outcome, SampleForm
 from halo_forge.types.events import ignore

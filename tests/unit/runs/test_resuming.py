@@ -13,11 +13,11 @@ import pytest
 from halo_forge.errors import JudgedDifferently
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
-from halo_forge.runs import identity
-from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
-from halo_forge.runs.identity import problem_hashes, prompt_hash, stored_settings
-from halo_forge.runs.resume import Resumption, start_over, started_run, stored_prompt_revision
-from halo_forge.runs.reuse import ModelChanges, check_weights, run_differences
+from halo_forge.runs.resuming import identity
+from halo_forge.runs.resuming.earlier_versions import EarlierProblems, earlier_problems
+from halo_forge.runs.resuming.identity import problem_hashes, prompt_hash, stored_settings
+from halo_forge.runs.resuming.resume import Resumption, start_over, started_run, stored_prompt_revision
+from halo_forge.runs.resuming.reuse import ModelChanges, check_weights, run_differences
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.record import FORMAT, ModelRecord, ProblemsRecord, RunRecord
 from halo_forge.types import JSONObject, Language, Outcome, Problem, SamplingOverrides

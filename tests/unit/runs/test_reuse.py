@@ -10,8 +10,8 @@ import pytest
 
 from halo_forge.models.base import SamplingSettings
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import verdict_mismatch
-from halo_forge.runs.digests import prompt_digest, verdict_digest
+from halo_forge.results.reading.companion_files import verdict_mismatch
+from halo_forge.runs.resuming.digests import prompt_digest, verdict_digest
 from halo_forge.types import Language, Problem, SamplingOverrides
 from halo_forge.types.calls import Calls
 from halo_forge.types.problem import Case, Checker, Convention, CustomTest, LimitOverrides, OutputComparison

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled
-from halo_forge.results.inspecting import overview_of_unfinished
+from halo_forge.results.reading.inspecting import overview_of_unfinished
 from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
 from halo_forge.store import RunFiles

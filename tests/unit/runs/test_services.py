@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from halo_forge.models.remote.http import RetryPolicy
+from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.services import SERVICES, Family, Rules
-from halo_forge.report.plan_text import full_text
+from halo_forge.report.content.plan_text import full_text
 from halo_forge.results.stages import is_greedy
 from support.running import RIGHT, passes, plan, refusal, run, write_problems
 from support.serving import Act, Body, Server, error, serving

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from halo_forge.data.audit import submissions
+from halo_forge.data.audit.submissions import JudgedSubmission, SubmissionJudge
 from halo_forge.errors import ToolchainError
-from halo_forge.runs import submissions
-from halo_forge.runs.submissions import JudgedSubmission, SubmissionJudge
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Submission, Verdict
 
 PROBLEM = Problem("p", "Do it.", Language.PYTHON, preamble="import math")

@@ -15,18 +15,18 @@ import halo_forge as hf
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.gate import GateOutcome, Rule
 from halo_forge.errors import Cancelled, HaloForgeError, TimeIsUp
-from halo_forge.report.plan_text import full_text
-from halo_forge.results.companion_files import has_its_verdicts
-from halo_forge.results.find import load_results
-from halo_forge.results.inspecting import overview_of
+from halo_forge.experiments import rounds
+from halo_forge.experiments.decide import decide
+from halo_forge.experiments.decide_settings import DecideSettings
+from halo_forge.experiments.suite import run_suite
+from halo_forge.experiments.suite_file import read_suite, suite_of
+from halo_forge.report.content.plan_text import full_text
+from halo_forge.results.reading.companion_files import has_its_verdicts
+from halo_forge.results.reading.find import load_results
+from halo_forge.results.reading.inspecting import overview_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
-from halo_forge.runs.experiments import rounds
-from halo_forge.runs.experiments.decide import decide
-from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.experiments.suite import run_suite
-from halo_forge.runs.experiments.suite_file import read_suite, suite_of
-from halo_forge.runs.time_limit import Deadline
+from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.updating import update_spec
 from halo_forge.store.order import SampleOrder
 from halo_forge.types.events import Event, Progress, ignore
@@ -143,7 +143,7 @@ def test_a_comparison_uses_the_problems_that_all_have(monkeypatch: pytest.Monkey
 
 
 def test_a_stopped_run_is_shown_by_the_same_rule_and_passes_no_gate(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge.runs.pipeline._BEFORE_STOP_S", 0)  # or the stop would withdraw the failures
+    monkeypatch.setattr("halo_forge.runs.session.pipeline._BEFORE_STOP_S", 0)  # or the stop would withdraw the failures
     cancel = threading.Event()
 
     def listener(event: Event) -> None:
@@ -220,7 +220,9 @@ def test_a_slow_model_gets_more_of_the_time_and_the_same_problems(stored: int, m
         [0.0],
         [],
     )
-    monkeypatch.setattr("halo_forge.runs.time_limit.time", type("Clock", (), {"time": staticmethod(lambda: now[0])}))
+    monkeypatch.setattr(
+        "halo_forge.runs.session.time_limit.time", type("Clock", (), {"time": staticmethod(lambda: now[0])})
+    )
 
     def advance(name: str, target: int, seconds: float) -> tuple[int, int]:
         new = max(0, min(target - answers[name], int((seconds - 30) / paces[name])))
@@ -249,7 +251,7 @@ def test_a_suite_ranks_at_its_limit_and_the_next_command_repeats_no_answer() -> 
                 return 0 if ORDER[7] in asked else 8 if ORDER[5] in asked and len(bad.asked) > 6 else 1000
 
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("halo_forge.runs.experiments.suite.Deadline", AtStall)
+            patch.setattr("halo_forge.experiments.suite.Deadline", AtStall)
             patch.setattr(rounds._Runner, "pace", property(lambda runner: len(runner.key[0])))  # "good" comes last
             first = run_suite(read_suite(suite | {"max_time": "1h"}), ignore, threading.Event())
         assert not first.failures
@@ -305,7 +307,7 @@ def test_a_suite_reuses_no_run_of_another_server() -> None:
 
 
 def test_the_plan_of_a_local_model_has_the_time_of_an_earlier_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("halo_forge.runs.model_plan.is_free", lambda source: True)
+    monkeypatch.setattr("halo_forge.runs.from_model.model_plan.is_free", lambda source: True)
     with serving(model()) as server:
         assert "time        not known" in full_text(plan(model=server.url, output=None))
         run(model=server.url, limit=3, output=None)

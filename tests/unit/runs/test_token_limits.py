@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.errors import Cancelled
-from halo_forge.report.cut_text import how_to_finish
+from halo_forge.report.content.cut_text import how_to_finish
 from halo_forge.results.schema import Result
 from support.running import RIGHT, WRONG, files_in, plan, read_json, read_lines, refusal, run, write_problems
 from support.serving import Act, answer, serving
@@ -180,7 +180,7 @@ def test_a_cut_answer_survives_a_stop_and_is_bound_to_its_prompt(monkeypatch: py
     writer = Writer(said=LONG_ANSWER)
     asked(writer, max_tokens=190)
     with monkeypatch.context() as patched:
-        patched.setattr("halo_forge.runs.generation.judge_all", stop)
+        patched.setattr("halo_forge.runs.from_model.generation.judge_all", stop)
         refusal(asked, writer, kind=Cancelled)
 
     write_problems("a", prompt="Another task.")

@@ -14,7 +14,7 @@ import pytest
 
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest
-from halo_forge.models.remote.http import RetryPolicy
+from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.solver import check_conversation
 from halo_forge.solvers.episodes.parallel import ParallelEpisodes

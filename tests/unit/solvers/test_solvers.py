@@ -13,7 +13,7 @@ from halo_forge import models
 from halo_forge.models import base
 from halo_forge.models.function import FunctionEngine
 from halo_forge.models.messages import Message, Prompt, Request
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import AgentSettings

@@ -11,10 +11,11 @@ from typing import Any
 
 import pytest
 
-from halo_forge._util.cache import hold
+from halo_forge._util.caching.cache import hold
 from halo_forge.errors import UserError
-from halo_forge.problems import load_problems, swe_bench
+from halo_forge.problems import load_problems
 from halo_forge.problems.samples import read_samples
+from halo_forge.problems.sets import swe_bench
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache, clones, recipes

@@ -12,13 +12,13 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.training.enums import Control, Keep, References
+from halo_forge.training.examples.select import SelectionRules, TrainingCandidate, TrainingSelection, select
 from halo_forge.training.job import MIN_STEPS
-from halo_forge.training.plan import Plan, Sampling
 from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept
-from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection, select
+from halo_forge.training.raft.plan import Plan, Sampling
+from halo_forge.training.raft.trial import check_enough_steps
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.teacher import Teacher
-from halo_forge.training.trial import check_enough_steps
 from halo_forge.types import FinishReason, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.episode import AgentFormat, Ending, Episode, Step
 from halo_forge.types.events import Note

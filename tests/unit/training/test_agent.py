@@ -15,16 +15,22 @@ from halo_forge.problems.projects.commits import commit_project
 from halo_forge.results.raft_run import Dropped
 from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
-from halo_forge.training.episodes import episode_conversations
-from halo_forge.training.gguf_export import Exporter
-from halo_forge.training.plan import RunPaths
+from halo_forge.training.examples.episodes import episode_conversations
+from halo_forge.training.examples.select import (
+    SelectionRules,
+    TrainingCandidate,
+    normalised_program,
+    select,
+    select_randomly,
+)
 from halo_forge.training.raft.agent import as_gguf, check_engines, solver_of, with_default_agent
+from halo_forge.training.raft.gguf_export import Exporter
 from halo_forge.training.raft.leaks import reject_leaked_answers
-from halo_forge.training.resume import stored_defaults
-from halo_forge.training.select import SelectionRules, TrainingCandidate, normalised_program, select, select_randomly
+from halo_forge.training.raft.plan import RunPaths
+from halo_forge.training.raft.resume import stored_defaults
+from halo_forge.training.raft.summary import format_counts, strict_counts
 from halo_forge.training.spec import FullSpec
 from halo_forge.training.split import Split, overlap, split
-from halo_forge.training.summary import format_counts, strict_counts
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.types.project import Commit, Instance, MaskedFunction, Project, Tree

@@ -17,8 +17,8 @@ from halo_forge.errors import Cancelled
 from halo_forge.training import child
 from halo_forge.training.checkpoints import Checkpoint, Checkpoints
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainSettings
-from halo_forge.training.phases import Trainer
-from halo_forge.training.plan import CyclePaths
+from halo_forge.training.raft.phases import Trainer
+from halo_forge.training.raft.plan import CyclePaths
 from halo_forge.types.events import ignore
 from support.patience import SOON_S
 

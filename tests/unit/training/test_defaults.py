@@ -10,17 +10,16 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import StoreError
-from halo_forge.models.layout import Card, Machine
+from halo_forge.models.hardware.layout import Card, Machine
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.training import defaults
-from halo_forge.training.estimates import Work, estimate
+from halo_forge.training.examples.references import JudgedReferences
+from halo_forge.training.examples.select import TrainingCandidate
 from halo_forge.training.job import TrainSettings
-from halo_forge.training.plan import Plan, RunPaths
-from halo_forge.training.raft import execute
-from halo_forge.training.references import JudgedReferences
-from halo_forge.training.resources import DiskNeeds
-from halo_forge.training.resume import check_resumable
-from halo_forge.training.select import TrainingCandidate
+from halo_forge.training.machine.estimates import Work, estimate
+from halo_forge.training.machine.resources import DiskNeeds
+from halo_forge.training.raft import defaults, execute
+from halo_forge.training.raft.plan import Plan, RunPaths
+from halo_forge.training.raft.resume import check_resumable
 from halo_forge.training.spec import FullSpec
 from halo_forge.training.split import Split
 from halo_forge.types.events import Listener, ignore

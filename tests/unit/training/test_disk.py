@@ -12,16 +12,17 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import StoreError, UserError
-from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, model_directory
 from halo_forge.models.registry import ModelSource
+from halo_forge.models.weights.directories import ADAPTER_FILE, MODEL_FILE, model_directory
 from halo_forge.store.files import scratch_folder
-from halo_forge.training import done_marker, resources
+from halo_forge.training import done_marker
 from halo_forge.training.enums import KeepMerged
 from halo_forge.training.job import ADAPTER, FINAL_MODEL
-from halo_forge.training.merged import drop_merged_weights
-from halo_forge.training.plan import CyclePaths, RunPaths
+from halo_forge.training.machine import resources
+from halo_forge.training.machine.resources import DiskNeeds
 from halo_forge.training.raft import execute, preview, work
-from halo_forge.training.resources import DiskNeeds
+from halo_forge.training.raft.merged import drop_merged_weights
+from halo_forge.training.raft.plan import CyclePaths, RunPaths
 from halo_forge.training.spec import RaftSpec
 from halo_forge.types import Language, Problem
 from halo_forge.types.events import ignore

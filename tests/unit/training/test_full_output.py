@@ -14,9 +14,10 @@ from halo_forge.cli.handlers.training import run_raft
 from halo_forge.errors import PhaseFailed, PhaseNeedsNewRun, UserError
 from halo_forge.models.registry import ModelSource
 from halo_forge.report.tracking.base import TrackerRecord
-from halo_forge.runs import fields, publish
-from halo_forge.training.plan import RunPaths
+from halo_forge.runs import fields
+from halo_forge.runs.session import publish
 from halo_forge.training.raft import execute
+from halo_forge.training.raft.plan import RunPaths
 from halo_forge.training.raft.preview import preview
 from support.raft_summaries import SUMMARY, summary
 

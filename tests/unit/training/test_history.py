@@ -17,17 +17,17 @@ from halo_forge.answers.extract import extract_program
 from halo_forge.errors import ProblemFileError, UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.problems.fingerprints import Fingerprint, among
+from halo_forge.problems.checks.fingerprints import Fingerprint, among
 from halo_forge.problems.registry import is_known_set
-from halo_forge.runs.learned import learned_at, learned_caveats, record_learned
+from halo_forge.runs.from_model.learned import learned_at, learned_caveats, record_learned
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.solvers.prompts import chat_messages
+from halo_forge.training.examples.references import as_answer, passing_references
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.held_out import TRAINING_SETS, not_learned, without_duplicates, without_own_tests
-from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
-from halo_forge.training.references import as_answer, passing_references
+from halo_forge.training.raft.plan import RunPaths
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, split
 from halo_forge.types import Language, Problem, PromptStyle, SampleForm

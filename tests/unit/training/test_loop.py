@@ -18,29 +18,29 @@ import pytest
 from gguf import GGUFWriter
 
 from halo_forge.errors import PhaseFailed, PhaseNeedsNewRun, StoreError, TrainingError
-from halo_forge.models.directories import short_name
+from halo_forge.models.weights.directories import short_name
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
-from halo_forge.runs.publish import STOPPED_EARLY_NOTE
+from halo_forge.runs.session.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_document, encode_judged
 from halo_forge.store.ownership import declare
 from halo_forge.store.record import FORMAT
-from halo_forge.training import merged, phases
-from halo_forge.training.conversations import Encoded
 from halo_forge.training.done_marker import NAME
 from halo_forge.training.enums import Control
-from halo_forge.training.examples import Example, write_examples
-from halo_forge.training.gguf_export import Exporter
+from halo_forge.training.examples.conversations import Encoded
+from halo_forge.training.examples.select import TrainingSelection
+from halo_forge.training.examples.tokenized import Example, write_examples
 from halo_forge.training.job import TrainSettings
-from halo_forge.training.outputs import raft_outputs
-from halo_forge.training.phase_specs import PhaseSpec
-from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
-from halo_forge.training.plan import ONE_TRY, RULES_REVISION, CyclePaths, Plan, RunPaths, Sampling
-from halo_forge.training.raft import loop
+from halo_forge.training.raft import loop, merged, phases
+from halo_forge.training.raft.gguf_export import Exporter
 from halo_forge.training.raft.loop import Cycles, choose
-from halo_forge.training.resume import (
+from halo_forge.training.raft.outputs import raft_outputs
+from halo_forge.training.raft.phase_specs import PhaseSpec
+from halo_forge.training.raft.phases import PhaseRunner, Trainer, is_complete
+from halo_forge.training.raft.plan import ONE_TRY, RULES_REVISION, CyclePaths, Plan, RunPaths, Sampling
+from halo_forge.training.raft.resume import (
     StoredDefaults,
     check_resumable,
     claim,
@@ -48,9 +48,8 @@ from halo_forge.training.resume import (
     session_seconds,
     stored_defaults,
 )
-from halo_forge.training.rounds import Rounds
-from halo_forge.training.select import TrainingSelection
-from halo_forge.training.summary import _compare, _teacher_record, strict_counts
+from halo_forge.training.raft.rounds import Rounds
+from halo_forge.training.raft.summary import _compare, _teacher_record, strict_counts
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, Listener, Note, NoteKind, ignore

@@ -9,8 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from halo_forge.errors import ModelError
-from halo_forge.models.description import KvCache, ModelDescription
-from halo_forge.models.layout import (
+from halo_forge.models.hardware.layout import (
     Card,
     EngineChoice,
     Machine,
@@ -19,8 +18,9 @@ from halo_forge.models.layout import (
     sampling_shortage,
     unified_share,
 )
+from halo_forge.models.weights.description import KvCache, ModelDescription
 from halo_forge.training.job import TrainSettings
-from halo_forge.training.machine_plan import Choices, MachinePlan, plan_machine
+from halo_forge.training.machine.machine_plan import Choices, MachinePlan, plan_machine
 
 GB = 10**9
 

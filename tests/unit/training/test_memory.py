@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from halo_forge.models.layout import Card, EngineChoice, Machine
-from halo_forge.training.estimates import Work, estimate
+from halo_forge.models.hardware.layout import Card, EngineChoice, Machine
 from halo_forge.training.job import TrainSettings
+from halo_forge.training.machine.estimates import Work, estimate
+from halo_forge.training.machine.resources import DiskNeeds
 from halo_forge.training.micro_batches import Attempt, MemoryLimits, micro_batches, peak_tokens
-from halo_forge.training.resources import DiskNeeds
 from support.rafting import QWEN3_8B
 
 LENGTHS = st.lists(st.integers(2, 20_000), min_size=1, max_size=40).map(lambda found: sorted(found, reverse=True))

@@ -12,16 +12,16 @@ import pytest
 import halo_forge as hf
 from halo_forge.errors import UserError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import Checkpoint
+from halo_forge.models.weights.directories import Checkpoint
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.runs.judging import adapt_to_verifier
-from halo_forge.training import plan, summary
+from halo_forge.runs.session.judging import adapt_to_verifier
 from halo_forge.training.exporting import data, model, sources
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.model import ExportCheck
 from halo_forge.training.exporting.spec import ExportSpec, ModelExportSpec
-from halo_forge.training.further_tests import other_tests
-from halo_forge.training.plan import Plan, RunPaths, Sampling
+from halo_forge.training.raft import plan, summary
+from halo_forge.training.raft.further_tests import other_tests
+from halo_forge.training.raft.plan import Plan, RunPaths, Sampling
 from halo_forge.types import Language, Problem
 from halo_forge.types.events import ignore
 from support.comparing import changed, result, write_result

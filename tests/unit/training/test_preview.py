@@ -14,24 +14,24 @@ from typing import Any
 import pytest
 from gguf import GGUFWriter
 
-from halo_forge.models.layout import Machine
+from halo_forge.models.hardware.layout import Machine
 from halo_forge.models.registry import find_model
 from halo_forge.problems import load_problems
-from halo_forge.report.plan_text import full_text
-from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.report.content.plan_text import full_text
+from halo_forge.runs.estimates.precision import half_width, smallest_difference
 from halo_forge.store.resume import StoredProgress
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.registry import Tasks
 from halo_forge.training import done_marker
-from halo_forge.training import plan as plans
-from halo_forge.training.estimates import estimate
-from halo_forge.training.examples import Example, write_examples
+from halo_forge.training.examples.tokenized import Example, write_examples
 from halo_forge.training.job import Speeds
-from halo_forge.training.plan import RunPaths
+from halo_forge.training.machine.estimates import estimate
+from halo_forge.training.machine.resources import DiskNeeds
 from halo_forge.training.raft import execute
+from halo_forge.training.raft import plan as plans
+from halo_forge.training.raft.plan import RunPaths
 from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight, preview
 from halo_forge.training.raft.work import expected_work
-from halo_forge.training.resources import DiskNeeds
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.types import SampleKeys, SamplingOverrides
 from halo_forge.types.events import ignore
@@ -182,7 +182,7 @@ def test_the_teacher_of_a_base_model_has_its_own_style_unless_one_is_given(
 def test_a_dry_run_uses_an_unpacked_gguf_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     setup = set_up_for(empty_gguf(tmp_path / "m.gguf"), tmp_path / "out")
     monkeypatch.setattr("halo_forge.training.raft.preview.load_tokenizer", lambda *_: CHAT)
-    monkeypatch.setattr("halo_forge.training.estimates.unpacked_path", lambda _: tmp_path)
+    monkeypatch.setattr("halo_forge.training.machine.estimates.unpacked_path", lambda _: tmp_path)
     monkeypatch.setattr("halo_forge.training.raft.preview._checked_student", lambda *_: EnginePlan("transformers"))
     monkeypatch.setattr(Setup, "checked_disk", lambda _: DiskNeeds(0, 1))
     planned = dry_run_preview(replace(setup, plan=replace(setup.plan, base=tmp_path)))

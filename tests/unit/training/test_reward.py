@@ -6,7 +6,7 @@ import pytest
 
 from halo_forge.errors import JudgeError
 from halo_forge.tasks.registry import open_verifier
-from halo_forge.training.select import reward
+from halo_forge.training.examples.select import reward
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
 from support.judging import Judges

@@ -14,9 +14,9 @@ from halo_forge.runs.child import call_in_child
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import read_samples_file
-from halo_forge.training.rounds import Rounds
-from halo_forge.training.select import SelectionRules, samples_to_show_solved, select
-from halo_forge.training.summary import cycle_figures
+from halo_forge.training.examples.select import SelectionRules, samples_to_show_solved, select
+from halo_forge.training.raft.rounds import Rounds
+from halo_forge.training.raft.summary import cycle_figures
 from halo_forge.types import FinishReason
 from halo_forge.types.events import ignore
 from support.rafting import candidate
@@ -41,7 +41,7 @@ def test_a_problem_is_sampled_until_it_has_enough(tmp_path: Path) -> None:
     rounds = Rounds(SelectionRules(per_problem=1), 8, earlier, {"solved"}, of_base=False)
 
     for _ in ("a new run", "one that was killed in its second round"):
-        call_in_child("halo_forge.training.rounds:draw", (spec, rounds, Lengths()), ignore, threading.Event())
+        call_in_child("halo_forge.training.raft.rounds:draw", (spec, rounds, Lengths()), ignore, threading.Event())
         drawn = Counter(judged.sample.problem_id for judged in read_samples_file(samples))
         assert drawn == {"easy": 1, "late": 4, "never": 8, "full": 1, "solved": 1}
         figures = cycle_figures(result, [1, 8])

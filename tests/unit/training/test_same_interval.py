@@ -13,7 +13,7 @@ from halo_forge.comparison.margin import margin_interval
 from halo_forge.comparison.statistics import sign_flip
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.raft_run import UNDECIDED
-from halo_forge.training import summary
+from halo_forge.training.raft import summary
 from support.comparing import write_result
 
 

@@ -8,7 +8,13 @@ import pytest
 
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep
-from halo_forge.training.select import SelectionRules, TrainingCandidate, normalised_program, select, select_randomly
+from halo_forge.training.examples.select import (
+    SelectionRules,
+    TrainingCandidate,
+    normalised_program,
+    select,
+    select_randomly,
+)
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn
 from support.rafting import WRONG, candidate
 

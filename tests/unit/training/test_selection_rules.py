@@ -9,7 +9,7 @@ import pytest
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.results.raft_run import Dropped
-from halo_forge.training.select import (
+from halo_forge.training.examples.select import (
     DuplicateFilter,
     SelectionRules,
     TrainingCandidate,

@@ -12,29 +12,30 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled, ModelError, StoreError, UserError
-from halo_forge.models.built_in import BuiltInModel
-from halo_forge.models.directories import model_directory, resolve
-from halo_forge.models.layout import Card, Machine
-from halo_forge.models.prompt_style import record_style
+from halo_forge.models.hardware.layout import Card, Machine
+from halo_forge.models.prompts.prompt_style import record_style
 from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.models.weights.built_in import BuiltInModel
+from halo_forge.models.weights.directories import model_directory, resolve
 from halo_forge.results.stages import stage_id
-from halo_forge.runs import inputs
+from halo_forge.runs.session import inputs
 from halo_forge.store.ownership import declare
-from halo_forge.training import done_marker, sft
-from halo_forge.training.conversations import Encoded
-from halo_forge.training.examples import Example
+from halo_forge.training import done_marker
+from halo_forge.training.examples.conversations import Encoded
+from halo_forge.training.examples.tokenized import Example
 from halo_forge.training.job import JOB_FILE, Job, TrainSettings
-from halo_forge.training.outputs import raft_outputs, training_outputs
-from halo_forge.training.phases import Trainer
-from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft import execute
-from halo_forge.training.sft import (
+from halo_forge.training.raft.outputs import raft_outputs, training_outputs
+from halo_forge.training.raft.phases import Trainer
+from halo_forge.training.raft.plan import RunPaths
+from halo_forge.training.sft import execute as sft
+from halo_forge.training.sft.data import check_data
+from halo_forge.training.sft.execute import (
     SftPaths,
     _identity,
     _refuse_other_settings,
     _refuse_other_uses,
 )
-from halo_forge.training.sft_data import check_data
 from halo_forge.training.spec import RaftSpec, SftSpec, weight_type
 from halo_forge.types import PromptStyle
 from halo_forge.types.events import Note, ignore

@@ -17,18 +17,18 @@ import pyarrow
 import pytest
 from pyarrow import parquet
 
-from halo_forge._util.files import Source
+from halo_forge._util.readers.files import Source
 from halo_forge.errors import Cancelled, HaloForgeError, ModelError, ProblemFileError, SampleFileError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet
-from halo_forge.problems.fingerprints import Fingerprint, matches
-from halo_forge.training import sft
-from halo_forge.training.examples import Example, context_length, load_tokenizer
+from halo_forge.problems.checks.fingerprints import Fingerprint, matches
+from halo_forge.training.examples.tokenized import Example, context_length, load_tokenizer
 from halo_forge.training.exporting.writing import write_rows
-from halo_forge.training.sft import _references
-from halo_forge.training.sft_data import _hub_records, as_problem_set, read_data
-from halo_forge.training.sft_rows import Columns, Row
+from halo_forge.training.sft import execute as sft
+from halo_forge.training.sft.data import _hub_records, as_problem_set, read_data
+from halo_forge.training.sft.execute import _references
+from halo_forge.training.sft.rows import Columns, Row
 from halo_forge.training.spec import SftSpec
 from halo_forge.types import Language, Problem, PromptStyle
 from halo_forge.types.project import Project, Tree

@@ -9,7 +9,7 @@ import pytest
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
-from halo_forge.runs.inputs import choose_problems
+from halo_forge.runs.session.inputs import choose_problems
 from halo_forge.runs.spec import RunSpec
 from halo_forge.training.held_out import without_duplicates
 from halo_forge.training.split import Split, concept, overlap, split

@@ -9,9 +9,9 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.results.raft_run import Dropped
-from halo_forge.training.examples import split_thinking, with_thinking
-from halo_forge.training.phase_specs import PhaseSpec, TrainingRunSpec
-from halo_forge.training.select import SelectionRules, select, select_randomly
+from halo_forge.training.examples.select import SelectionRules, select, select_randomly
+from halo_forge.training.examples.tokenized import split_thinking, with_thinking
+from halo_forge.training.raft.phase_specs import PhaseSpec, TrainingRunSpec
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.teacher import Teacher, for_teacher
 from halo_forge.types import Sample, thinking

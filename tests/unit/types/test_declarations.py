@@ -13,7 +13,7 @@ import pytest
 
 import halo_forge
 from halo_forge.problems.wire import to_wire
-from halo_forge.results.answer_faults import AnswerFault
+from halo_forge.results.caveats.answer_faults import AnswerFault
 from halo_forge.types import (
     Case,
     Checker,

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge._util.cache import cache_path, evict
+from halo_forge._util.caching.cache import cache_path, evict
 from halo_forge.errors import Cancelled
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.types import Execution

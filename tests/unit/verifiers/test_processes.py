@@ -16,8 +16,8 @@ from halo_forge.problems.ground_truth import ground_truth_of
 from halo_forge.problems.rows import read_row
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.spec import RunSpec
-from halo_forge.training.forgeable import warn_of_passes_in_process
-from halo_forge.training.phase_specs import TrainingRunSpec
+from halo_forge.training.examples.forgeable import warn_of_passes_in_process
+from halo_forge.training.raft.phase_specs import TrainingRunSpec
 from halo_forge.types import Language, Limits, Problem
 from halo_forge.types.events import ignore
 from halo_forge.verifiers.python.processes import runs_in_process

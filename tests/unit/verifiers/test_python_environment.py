@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import JudgeError, ToolchainError
-from halo_forge.results.symptoms import Symptoms
+from halo_forge.results.caveats.symptoms import Symptoms
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.types import Case, Framework, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext

@@ -16,7 +16,7 @@ from enum import IntEnum, auto
 from queue import SimpleQueue
 from typing import IO, NamedTuple
 
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.processes.threads import start_daemon
 
 CHUNK_BYTES = 2**16
 _HEADER = struct.Struct("!BII")  # the kind, the number, and the length of the data

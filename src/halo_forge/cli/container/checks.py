@@ -8,19 +8,20 @@ from __future__ import annotations
 import os
 from urllib.parse import urlsplit
 
-from halo_forge._util.loader_names import without_function
+from halo_forge._util.readers.loader_names import without_function
 from halo_forge.cli.container.channel import local_address
 from halo_forge.cli.container.sharing import Shared
 from halo_forge.cli.roles import Role
 from halo_forge.errors import ModelError, UserError, did_you_mean, quote, quote_path
 from halo_forge.host import shell_quote
 from halo_forge.models.registry import AUTO, find_model
-from halo_forge.models.remote.address import Address, parse_address
-from halo_forge.models.remote.credentials import Credentials
-from halo_forge.models.remote.keys import check_keys
-from halo_forge.models.remote.local_models import models_at
+from halo_forge.models.remote.connecting.address import Address, parse_address
+from halo_forge.models.remote.connecting.credentials import Credentials
+from halo_forge.models.remote.connecting.keys import check_keys
+from halo_forge.models.remote.discovery.local_models import models_at
 from halo_forge.models.remote.services import SERVICES, named_service
-from halo_forge.problems import hub, registry
+from halo_forge.problems import registry
+from halo_forge.problems.storage import hub
 from halo_forge.verifiers.names import require_verifier
 
 

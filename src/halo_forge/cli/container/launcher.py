@@ -20,7 +20,7 @@ from datetime import datetime
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.processes.threads import start_daemon
 from halo_forge.cli import discard_output
 from halo_forge.cli.container import is_wanted
 from halo_forge.cli.container.build_settings import certificates

@@ -10,8 +10,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from halo_forge._util.decoding import decode
-from halo_forge._util.loader_names import is_loader, without_function
+from halo_forge._util.readers.decoding import decode
+from halo_forge._util.readers.loader_names import is_loader, without_function
 from halo_forge.cli.roles import Role
 from halo_forge.cli.variables import Entry, variables_set
 from halo_forge.errors import UserError, os_errors, quote_path
@@ -163,7 +163,7 @@ class _Finder:
                 self._add_toml(path)
 
     def _add_toml(self, path: Path) -> None:
-        from halo_forge._util.files import read_toml
+        from halo_forge._util.readers.files import read_toml
 
         table = read_toml(str(path), manual="")
         _Finder(self.shared, {**_SUITE_ROLES, **self.roles}, str(path.parent)).add_table(table)

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.image_parts import REQUESTS
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.processes.threads import start_daemon
 from halo_forge.cli import STOPPED
 from halo_forge.cli.container.channel import CHUNK_BYTES, Channel, Kind, Message, listen
 from halo_forge.cli.container.start import CACHE, Start, User

@@ -25,17 +25,17 @@ from halo_forge.cli.terminal import (
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
 from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently, ResultFileError, UserError, quote_path
+from halo_forge.experiments.suite_file import read_suite, within
 from halo_forge.host import program
-from halo_forge.models.cards import check_launcher
-from halo_forge.report.numbers import NO_ESTIMATE, format_percent
-from halo_forge.report.progress import Display
-from halo_forge.report.terminal import next_steps, render
+from halo_forge.models.hardware.cards import check_launcher
+from halo_forge.report.content.numbers import NO_ESTIMATE, format_percent
+from halo_forge.report.terminal.progress import Display
+from halo_forge.report.terminal.result import next_steps, render
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_folder
 from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.execute import execute
-from halo_forge.runs.experiments.suite_file import read_suite, within
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.updating import update_spec
 from halo_forge.store import RunFiles

@@ -18,15 +18,15 @@ from halo_forge.data.strengthen.problem import CALLS
 from halo_forge.errors import HOW_TO_RESUME, Cancelled, UserError, first_few, pluralise, quote_path
 from halo_forge.host import program, shell_quote
 from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems.checks.shown_tests import shown_tests_warning
 from halo_forge.problems.registry import is_built_in
-from halo_forge.problems.shown_tests import shown_tests_warning
-from halo_forge.report.progress import Display
-from halo_forge.report.terminal import plain_table
-from halo_forge.runs.failing_references import warn_about_set
+from halo_forge.report.terminal.progress import Display
+from halo_forge.report.terminal.result import plain_table
 from halo_forge.runs.fields import parse_keys
-from halo_forge.runs.inputs import read_ids
-from halo_forge.runs.judging import in_language_of, open_judging
-from halo_forge.runs.outputs import file_or_in_folder, safe_name
+from halo_forge.runs.session.failing_references import warn_about_set
+from halo_forge.runs.session.inputs import read_ids
+from halo_forge.runs.session.judging import in_language_of, open_judging
+from halo_forge.runs.session.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
 from halo_forge.types.events import as_warning

@@ -12,8 +12,8 @@ from halo_forge.errors import pluralise
 from halo_forge.host import program, shell_quote
 from halo_forge.models.token_limit import ANSWER_TOKENS, USUAL_ANSWER_TOKENS
 from halo_forge.problems import load_problems
-from halo_forge.report.terminal import plain_table
-from halo_forge.runs.planning import estimated_tokens, suitable_max_tokens
+from halo_forge.report.terminal.result import plain_table
+from halo_forge.runs.estimates.planning import estimated_tokens, suitable_max_tokens
 from halo_forge.runs.spec import GAP_MAX_TOKENS
 
 

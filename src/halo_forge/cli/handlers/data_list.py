@@ -13,11 +13,12 @@ from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.errors import UserError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.problems import ProblemSet, infilling, load_problems, problem_set_names, swe_bench
-from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.problems import ProblemSet, load_problems, problem_set_names
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.gaps import prompt_for_display
-from halo_forge.report.terminal import plain_table
+from halo_forge.problems.own_files.gaps import prompt_for_display
+from halo_forge.problems.sets import infilling, swe_bench
+from halo_forge.problems.sets.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.report.terminal.result import plain_table
 from halo_forge.runs.fields import parse_keys
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.tasks.registry import kind_of

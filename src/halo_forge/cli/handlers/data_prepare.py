@@ -14,9 +14,9 @@ from halo_forge.cli.handlers.data_check import load_chosen
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import JudgeError, ToolchainError, pluralise, stop_if_cancelled
-from halo_forge.report.progress import Display
-from halo_forge.runs.dependencies import mark_unjudgeable
+from halo_forge.report.terminal.progress import Display
 from halo_forge.runs.fields import Shard
+from halo_forge.runs.session.dependencies import mark_unjudgeable
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.tasks.base import NeedsSetUp
 from halo_forge.tasks.dependencies import store

@@ -16,10 +16,10 @@ from halo_forge.data.strengthen.records import records_of
 from halo_forge.data.strengthen.run import StrengthenFiles, open_strengthener, passing_answers, strengthen_set
 from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems.registry import is_built_in
-from halo_forge.report.progress import Display
-from halo_forge.report.terminal import plain_table
-from halo_forge.runs.judging import open_judging
-from halo_forge.runs.outputs import file_or_in_folder, safe_name
+from halo_forge.report.terminal.progress import Display
+from halo_forge.report.terminal.result import plain_table
+from halo_forge.runs.session.judging import open_judging
+from halo_forge.runs.session.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.spec import JudgingSettings
 
 _MAX_DISAGREEMENTS = 10  # problems that are shown

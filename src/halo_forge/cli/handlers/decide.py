@@ -7,10 +7,10 @@ from pathlib import Path
 from halo_forge.cli.commands.benchmark import DecideOptions
 from halo_forge.cli.terminal import out, print_json, print_plan, suggest, with_progress
 from halo_forge.cli.typer_adapter import given_options
+from halo_forge.experiments.decide import DECISION_FILE, decide, plan_decision
+from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.host import program, shell_join
-from halo_forge.report.decision_text import render, to_json
-from halo_forge.runs.experiments.decide import DECISION_FILE, decide, plan_decision
-from halo_forge.runs.experiments.decide_settings import DecideSettings
+from halo_forge.report.terminal.decision import render, to_json
 
 
 def decide_between(options: DecideOptions) -> int:

@@ -10,7 +10,7 @@ from halo_forge.cli.handlers.models import print_local_models
 from halo_forge.cli.terminal import out, suggest
 from halo_forge.errors import UserError
 from halo_forge.host import program
-from halo_forge.report.console import wrapped
+from halo_forge.report.terminal.console import wrapped
 from halo_forge.version import __version__
 
 

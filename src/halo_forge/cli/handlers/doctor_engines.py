@@ -8,13 +8,13 @@ from importlib.metadata import PackageNotFoundError, version
 
 from halo_forge.errors import EngineUnfit, first_line, pip_install
 from halo_forge.host import container_host
-from halo_forge.models.gpu import MachineGpu, TorchStatus, Vendor, machine_gpu, try_torch_in_child
-from halo_forge.models.gpu_advice import MANUAL, install_extra, install_xllamacpp, torch_remedy
+from halo_forge.models.hardware.gpu import MachineGpu, TorchStatus, Vendor, machine_gpu, try_torch_in_child
+from halo_forge.models.hardware.gpu_advice import MANUAL, install_extra, install_xllamacpp, torch_remedy
 from halo_forge.models.llamacpp import library, native, program
 from halo_forge.models.llamacpp.build import Build
 from halo_forge.models.packages import not_installed
 from halo_forge.models.registry import EXTRAS, missing_packages_for
-from halo_forge.training.phases import missing_packages
+from halo_forge.training.raft.phases import missing_packages
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,8 @@ from halo_forge._util.privacy import without_home
 from halo_forge.cli.handlers.doctor_engines import engine_lines
 from halo_forge.cli.selftest.parts import Check, self_test
 from halo_forge.cli.terminal import err, out, stoppable
-from halo_forge.models.gpu import machine_gpu
-from halo_forge.report.progress import Display
+from halo_forge.models.hardware.gpu import machine_gpu
+from halo_forge.report.terminal.progress import Display
 
 _OUTCOMES = {True: "ok", False: "FAILED", None: "skipped"}
 _PART_WIDTH = len("engine llama-server")

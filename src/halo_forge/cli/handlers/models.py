@@ -12,11 +12,11 @@ from halo_forge.cli.terminal import out, with_progress
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.errors import UserError, stop_if_cancelled
 from halo_forge.host import program, shell_join
-from halo_forge.models import hub
-from halo_forge.models.built_in import MODELS, cached
 from halo_forge.models.registry import find_model
-from halo_forge.models.remote.local_models import running_models
-from halo_forge.report.terminal import plain_table
+from halo_forge.models.remote.discovery.local_models import running_models
+from halo_forge.models.weights import hub
+from halo_forge.models.weights.built_in import MODELS, cached
+from halo_forge.report.terminal.result import plain_table
 from halo_forge.types.events import Listener, waiting
 
 
@@ -58,7 +58,7 @@ def print_local_models() -> None:
 
 def pull(options: PullOptions) -> None:
     """Download a model, and print its path."""
-    from halo_forge.runs.inputs import download_model  # slow to import, and `list_models` does not need it
+    from halo_forge.runs.session.inputs import download_model  # slow to import, and `list_models` does not need it
 
     name = options.name
     source = find_model(name)

@@ -9,12 +9,12 @@ from halo_forge.cli.terminal import out, print_json, with_progress
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.errors import UserError, option_of
+from halo_forge.experiments.decide import DECISION_FILE
+from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.host import program, shell_join, shell_quote
-from halo_forge.models.gguf import file_size
-from halo_forge.report.caveat_text import CaveatLine
-from halo_forge.report.decision_text import render, to_json
-from halo_forge.runs.experiments.decide import DECISION_FILE
-from halo_forge.runs.experiments.decide_settings import DecideSettings
+from halo_forge.models.weights.gguf import file_size
+from halo_forge.report.content.caveat_text import CaveatLine
+from halo_forge.report.terminal.decision import render, to_json
 from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import JSONObject

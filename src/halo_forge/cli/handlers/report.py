@@ -13,23 +13,24 @@ from halo_forge.cli.terminal import note, out
 from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import ResultFileError, UserError, option_of, pluralise, quote_path
-from halo_forge.report import raft_terminal, raft_text
-from halo_forge.report.atif import episodes_of, session_id, trajectory
-from halo_forge.report.figures import figures, is_our_figure
+from halo_forge.report.content import raft_text
+from halo_forge.report.files.atif import episodes_of, session_id, trajectory
+from halo_forge.report.files.figures import figures, is_our_figure
 from halo_forge.report.html import evidences_of, to_html
+from halo_forge.report.terminal import raft as raft_terminal
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import files_of_result
-from halo_forge.results.find import unfinished_run, with_unique_names
-from halo_forge.results.inspecting import Overview, overview_of_unfinished
 from halo_forge.results.raft_run import is_summary
+from halo_forge.results.reading.companion_files import files_of_result
+from halo_forge.results.reading.find import unfinished_run, with_unique_names
+from halo_forge.results.reading.inspecting import Overview, overview_of_unfinished
 from halo_forge.results.schema import Result
 from halo_forge.runs.fields import parse_ks
-from halo_forge.runs.outputs import check_writable, page_output, safe_name, validate_figures_folder, write_file
+from halo_forge.runs.session.outputs import check_writable, page_output, safe_name, validate_figures_folder, write_file
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, read_document
-from halo_forge.training.outputs import raft_outputs
-from halo_forge.training.plan import RunPaths
+from halo_forge.training.raft.outputs import raft_outputs
 from halo_forge.training.raft.page import write_raft_page
+from halo_forge.training.raft.plan import RunPaths
 from halo_forge.types import JSONObject
 
 _MAX_ID_CHARS = 60  # keeps file names below the limit of 255 bytes

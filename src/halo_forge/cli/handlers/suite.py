@@ -12,10 +12,10 @@ from halo_forge.cli.terminal import err, out, print_plan, with_progress
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
 from halo_forge.errors import UserError, option_of
-from halo_forge.report.progress import Display
-from halo_forge.runs.experiments.checkpoints import as_suite, measure_curve, plan_curve
-from halo_forge.runs.experiments.suite import plan_suite, run_suite
-from halo_forge.runs.experiments.suite_file import Suite, read_suite, suite_of
+from halo_forge.experiments.checkpoints import as_suite, measure_curve, plan_curve
+from halo_forge.experiments.suite import plan_suite, run_suite
+from halo_forge.experiments.suite_file import Suite, read_suite, suite_of
+from halo_forge.report.terminal.progress import Display
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSpec
 from halo_forge.types.events import Note
 

@@ -9,13 +9,13 @@ from halo_forge.cli.commands.training import FullOptions, RaftOptions, SftOption
 from halo_forge.cli.handlers.hardware import explain_missing_gpu
 from halo_forge.cli.terminal import err, out, print_json, print_plan, with_progress
 from halo_forge.cli.typer_adapter import given_options, typed_options
+from halo_forge.experiments.suite_file import read_settings
 from halo_forge.host import program, shell_join
-from halo_forge.models.cards import check_launcher
-from halo_forge.report.progress import Display
-from halo_forge.report.raft_terminal import render
-from halo_forge.runs.experiments.suite_file import read_settings
-from halo_forge.training import sft
+from halo_forge.models.hardware.cards import check_launcher
+from halo_forge.report.terminal.progress import Display
+from halo_forge.report.terminal.raft import render
 from halo_forge.training.raft.execute import dry_run, execute
+from halo_forge.training.sft import execute as sft
 from halo_forge.training.spec import FullSpec, RaftSpec, SftSpec
 
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import typer
 
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.processes.threads import start_daemon
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.tools import VIEW_PORT, ViewOptions
 from halo_forge.cli.terminal import note, stoppable

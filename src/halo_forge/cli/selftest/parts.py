@@ -22,21 +22,21 @@ from pathlib import Path
 
 import psutil
 
-from halo_forge._util.hangs import log_tail
+from halo_forge._util.processes.hangs import log_tail
 from halo_forge.cli.selftest import model
 from halo_forge.cli.selftest.child import ANSWER_TOKENS, LONG_PROMPTS, PROMPTS, Generated
 from halo_forge.errors import ChildHung, TrainingError
 from halo_forge.models.base import GGUF_ENGINES
-from halo_forge.models.cards import card_count, worker_environment
+from halo_forge.models.hardware.cards import card_count, worker_environment
 from halo_forge.models.registry import AUTO, EXTRAS, missing_packages_for
 from halo_forge.results.hardware.figures import MissingReasons, SessionSpan, compute_figures
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import DeviceKind, Session
 from halo_forge.training import child
-from halo_forge.training.examples import Example, write_examples
+from halo_forge.training.examples.tokenized import Example, write_examples
 from halo_forge.training.job import TrainFigures, TrainSettings, read_figures
-from halo_forge.training.phases import Trainer, missing_packages
-from halo_forge.training.plan import CyclePaths
+from halo_forge.training.raft.phases import Trainer, missing_packages
+from halo_forge.training.raft.plan import CyclePaths
 from halo_forge.types.events import Listener, Waiting, waiting
 
 _LOGIT_TOLERANCE = 0.5  # a chosen token may be this far below the top token; bfloat16 and Q8_0 cause about half

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
 from halo_forge.data.parallel import for_each_problem
-from halo_forge.runs.digests import verdict_digest
-from halo_forge.runs.judging import Judging
+from halo_forge.runs.resuming.digests import verdict_digest
+from halo_forge.runs.session.judging import Judging
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, encode_line, intact_lines
 from halo_forge.store.ownership import Inputs, Output, declare, free_backup_path, lines_with

@@ -12,7 +12,7 @@ from datetime import date
 from pathlib import Path
 
 from halo_forge.data.from_repo.commits.build import make_from_commits
-from halo_forge.data.from_repo.commits.runners import RUNNERS
+from halo_forge.data.from_repo.commits.runners.known import RUNNERS
 from halo_forge.data.from_repo.files import import_roots, read_repository
 from halo_forge.data.from_repo.folder import TREE, Manifest, SetFolder
 from halo_forge.data.from_repo.imports import documented_base

@@ -19,10 +19,10 @@ from halo_forge.data.strengthen.records import with_tests
 from halo_forge.errors import UserError, quote_path
 from halo_forge.problems import ProblemSet
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import files_of_result, with_stored_ids
+from halo_forge.results.reading.companion_files import files_of_result, with_stored_ids
 from halo_forge.results.tries import tries_of
-from halo_forge.runs.digests import verdict_digest
-from halo_forge.runs.judging import Judging
+from halo_forge.runs.resuming.digests import verdict_digest
+from halo_forge.runs.session.judging import Judging
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, encode_line, intact_lines
 from halo_forge.store.ownership import Inputs, Output, declare, lines_with

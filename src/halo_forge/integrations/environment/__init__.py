@@ -16,9 +16,9 @@ from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, contextmanager, suppress
 from typing import Any, ClassVar, NamedTuple
 
-from halo_forge._util.child import after_fork
-from halo_forge._util.closing import Closeable, on_failure
-from halo_forge._util.remote import RemoteObject
+from halo_forge._util.processes.child import after_fork
+from halo_forge._util.processes.closing import Closeable, on_failure
+from halo_forge._util.processes.remote import RemoteObject
 from halo_forge.errors import JudgeError, UserError, did_you_mean, quote, require_linux, reword_options_in_errors
 from halo_forge.integrations.environment.trl import Agent, TrlRollouts
 from halo_forge.types import JSONObject, Verdict

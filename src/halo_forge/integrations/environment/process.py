@@ -12,18 +12,18 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 
-from halo_forge._util.closing import on_failure
-from halo_forge._util.remote import to_picklable_error
+from halo_forge._util.processes.closing import on_failure
+from halo_forge._util.processes.remote import to_picklable_error
 from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.integrations.environment import EPISODE_OVER, Description
 from halo_forge.judge.hosts.capacity import episode_capacity
 from halo_forge.judge.hosts.host import Host
-from halo_forge.problems.gaps import reject_infilling_problems
+from halo_forge.problems.own_files.gaps import reject_infilling_problems
 from halo_forge.rewards.settings import check_forgeable
-from halo_forge.runs.agent import agent_solver
-from halo_forge.runs.episodes import open_workspaces
-from halo_forge.runs.inputs import choose_problems
-from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.from_model.agent import agent_solver
+from halo_forge.runs.from_model.episodes import open_workspaces
+from halo_forge.runs.session.inputs import choose_problems
+from halo_forge.runs.session.judging import Judging, open_judging
 from halo_forge.runs.spec import RunSpec
 from halo_forge.sandbox.base import ThreadCancel
 from halo_forge.solvers.agent.config import template_variables

@@ -29,8 +29,8 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from halo_forge._util.json_errors import describe_json_error
-from halo_forge._util.json_size import BYTES_PER_VALUE, count_values
+from halo_forge._util.readers.json_errors import describe_json_error
+from halo_forge._util.readers.json_size import BYTES_PER_VALUE, count_values
 from halo_forge.errors import JudgeError, ToolchainError, UserError
 from halo_forge.integrations.serve import run_code
 from halo_forge.integrations.serve.nemo_gym import bodies

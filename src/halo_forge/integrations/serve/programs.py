@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from weakref import WeakValueDictionary
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits, ThreadCancel
 from halo_forge.tasks.opening import open_judge

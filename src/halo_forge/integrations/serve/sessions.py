@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.integrations.environment import EPISODE_OVER, Environment, OpenEpisode
 from halo_forge.models.wire.served.reading import RequestError

@@ -10,7 +10,7 @@ from halo_forge.judge.cluster.dispatch import Cluster, ClusterVerifier
 from halo_forge.judge.cluster.node import NodeJob
 from halo_forge.judge.cluster.ray_process import RayProcess, import_ray_nodes
 from halo_forge.judge.cluster.servers import ServerCluster
-from halo_forge.models.remote.address import read_urls
+from halo_forge.models.remote.connecting.address import read_urls
 from halo_forge.problems.base import ProblemSet
 from halo_forge.verifiers.base import Verifier
 

@@ -21,7 +21,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.processes.threads import start_daemon
 from halo_forge.errors import (
     Cancelled,
     ClusterLost,

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.remote import to_picklable_error
+from halo_forge._util.processes.remote import to_picklable_error
 from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.judge.cluster.dispatch import SampleToJudge
 from halo_forge.judge.hosts.capacity import EpisodeCapacity, episode_capacity

@@ -15,7 +15,7 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any
 
-from halo_forge._util.remote import RemoteObject
+from halo_forge._util.processes.remote import RemoteObject
 from halo_forge.errors import ClusterLost, HostLost, UserError, missing_build, pip_install, quote
 from halo_forge.host import container_host
 from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, RemoteJudge, SampleToJudge

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 import httpx
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line, option_of
 from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, SampleToJudge
 from halo_forge.judge.cluster.node import Installation, NodeJob

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from halo_forge._util.remote import RemoteObject
+from halo_forge._util.processes.remote import RemoteObject
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.judge.hosts.host import Host

@@ -14,13 +14,13 @@ from pathlib import Path
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import common_prefix_len
-from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp.build import RunningModel, ServerPlan
 from halo_forge.models.llamacpp.library import PROBE, LoadedModel
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.messages import Message, Prompt
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.weights.gguf import read_header
 from halo_forge.types import JSONObject, PromptStyle
 
 _EXCERPT_CHARS = 40  # how much of each prompt a difference quotes

@@ -11,16 +11,23 @@ from typing import Any
 
 import gguf
 
-from halo_forge._util.cache import free_bytes
+from halo_forge._util.caching.cache import free_bytes
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import LEARNED_FILE, MODEL_FILE, Checkpoint, short_name, weight_bytes, weight_files
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
 from halo_forge.models.gguf_export.tools import CONVERTER, CONVERTER_PACKAGES, NO_PREDICTION_LAYERS, LlamaCppTools
 from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, has_own_output_layer, why_unsupported
 from halo_forge.models.llamacpp.build import ServerPlan
 from halo_forge.models.llamacpp.library import LoadedModel
-from halo_forge.models.prompt_style import GGUF_STYLE_KEY, record_style, style_description, trained_style
+from halo_forge.models.prompts.prompt_style import GGUF_STYLE_KEY, record_style, style_description, trained_style
+from halo_forge.models.weights.directories import (
+    LEARNED_FILE,
+    MODEL_FILE,
+    Checkpoint,
+    short_name,
+    weight_bytes,
+    weight_files,
+)
 from halo_forge.store import files
 
 _ALWAYS_MTP = ("qwen3_next", "qwen3_5")  # for these, the converter always expects multi-token prediction (MTP) layers

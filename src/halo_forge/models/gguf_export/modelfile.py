@@ -17,7 +17,7 @@ from halo_forge.errors import ModelError
 from halo_forge.models.controls import CONTROLS, Backend
 from halo_forge.models.gguf_export.compare import accepted_conversations
 from halo_forge.models.messages import Message, Prompt, Role
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.types import PromptStyle
 
 Separators = dict[tuple[str, str], str]

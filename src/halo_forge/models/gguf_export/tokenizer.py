@@ -17,7 +17,7 @@ from typing import Any
 import gguf
 
 from halo_forge.errors import ModelError
-from halo_forge.models.gguf import read_header
+from halo_forge.models.weights.gguf import read_header
 
 # The pre-tokenizer pattern of Qwen2 and Llama 3. They differ only in how many digits make a piece, which replaces %s.
 _REGEX = r"(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|%s| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+"

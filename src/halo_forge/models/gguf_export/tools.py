@@ -16,12 +16,12 @@ from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 
-from halo_forge._util.cache import cached_directory
-from halo_forge._util.child import run_child
+from halo_forge._util.caching.cache import cached_directory
 from halo_forge._util.image_parts import require_parts
+from halo_forge._util.processes.child import run_child
 from halo_forge.errors import ModelError, did_you_mean, last_line, os_errors, pip_install, stop_if_cancelled
-from halo_forge.models.gpu import machine_gpu
-from halo_forge.models.gpu_advice import install_extra
+from halo_forge.models.hardware.gpu import machine_gpu
+from halo_forge.models.hardware.gpu_advice import install_extra
 from halo_forge.models.llamacpp.source import fetch_source
 from halo_forge.models.packages import not_installed
 

@@ -26,11 +26,11 @@ from gguf.utility import LocalTensor, SafetensorsLocal
 
 from halo_forge.errors import ModelError, os_errors
 from halo_forge.models.base import SamplingSettings, library_errors
-from halo_forge.models.directories import GGUF_LEARNED_KEY, LEARNED_FILE, MODEL_FILE, Checkpoint, short_name
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter, Vocabulary, add_tokenizer
 from halo_forge.models.llamacpp import same_tokens
-from halo_forge.models.prompt_style import GGUF_STYLE_KEY, style_description, trained_style
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_style import GGUF_STYLE_KEY, style_description, trained_style
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.weights.directories import GGUF_LEARNED_KEY, LEARNED_FILE, MODEL_FILE, Checkpoint, short_name
 
 Array = np.ndarray[Any, Any]
 

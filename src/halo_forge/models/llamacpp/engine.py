@@ -43,10 +43,9 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.verbose import show_once
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
-from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
     LLAMACPP_NAMES,
     LLAMACPP_SAMPLER_ORDER,
@@ -58,10 +57,8 @@ from halo_forge.models.base import (
     common_prefix_len,
     split_requests,
 )
-from halo_forge.models.description import ModelDescription
-from halo_forge.models.gguf import file_size, read_header, sha256_of
-from halo_forge.models.layout import Card
-from halo_forge.models.llamacpp import kv_cache, library, probes
+from halo_forge.models.hardware.layout import Card
+from halo_forge.models.llamacpp import kv_cache, library, negligible_tokens, probes
 from halo_forge.models.llamacpp.backlog import Answer, Backlog
 from halo_forge.models.llamacpp.batch import Batch
 from halo_forge.models.llamacpp.build import Build, RunningModel, ServerPlan, usable_gpu_bytes, used_gpus
@@ -73,7 +70,10 @@ from halo_forge.models.llamacpp.segments import FIRST_TOKENS, Segments
 from halo_forge.models.llamacpp.sizing import CacheSizer, longest_context
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
+from halo_forge.models.prompts import fim, prompting, token_healing
 from halo_forge.models.token_limit import ANSWER_TOKENS, USUAL_ANSWER_TOKENS
+from halo_forge.models.weights.description import ModelDescription
+from halo_forge.models.weights.gguf import file_size, read_header, sha256_of
 from halo_forge.sandbox.cgroups import free_memory
 from halo_forge.types import JSONObject, PromptStyle, thinking
 

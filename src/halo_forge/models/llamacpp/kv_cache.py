@@ -10,8 +10,8 @@ from __future__ import annotations
 
 import math
 
-from halo_forge.models.gguf import GGUFHeader
 from halo_forge.models.llamacpp.options import CACHE_BYTES, UBATCH, LlamaOptions
+from halo_forge.models.weights.gguf import GGUFHeader
 
 # To go back in a prompt, llama.cpp keeps copies of a slot's windows and recurrent states in main memory, by default 32.
 # A conversation only goes back to the end of its last prompt, where llama.cpp makes two.

@@ -19,10 +19,9 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.child import run_child
 from halo_forge._util.image_parts import require_parts
+from halo_forge._util.processes.child import run_child
 from halo_forge.errors import ModelError, first_line
-from halo_forge.models.gguf import file_size, read_header
 from halo_forge.models.llamacpp.build import (
     Build,
     Gpu,
@@ -36,6 +35,7 @@ from halo_forge.models.llamacpp.build import (
 from halo_forge.models.llamacpp.kv_cache import CONTEXT_CHECKPOINTS, slot_bytes
 from halo_forge.models.llamacpp.native import import_xllamacpp, instructions_in_use
 from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.weights.gguf import file_size, read_header
 from halo_forge.types import JSONObject
 
 _ERRORS_ONLY = 1  # llama.cpp's verbosity

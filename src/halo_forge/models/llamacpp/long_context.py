@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from halo_forge.models.gguf import GGUFHeader, file_size
 from halo_forge.models.llamacpp import kv_cache
 from halo_forge.models.llamacpp.build import ServerPlan, usable_gpu_bytes
 from halo_forge.models.llamacpp.options import UBATCH
+from halo_forge.models.weights.gguf import GGUFHeader, file_size
 from halo_forge.sandbox.cgroups import free_memory
 
 _STEP = 8192  # so that a little more or less free memory rarely gives another context

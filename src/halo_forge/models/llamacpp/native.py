@@ -27,8 +27,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import ModuleType
 
-from halo_forge._util.cache import cache_path, cached_directory
-from halo_forge._util.child import run_child
+from halo_forge._util.caching.cache import cache_path, cached_directory
+from halo_forge._util.processes.child import run_child
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import ModelError, last_line, pip_install
 from halo_forge.host import container_host, own_command

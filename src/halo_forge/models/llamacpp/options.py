@@ -10,8 +10,8 @@ from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.decoding import decode
 from halo_forge._util.privacy import without_home
+from halo_forge._util.readers.decoding import decode
 from halo_forge.errors import ModelError, did_you_mean, quote
 from halo_forge.host import local_path
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from halo_forge.errors import TemplateRefused
-from halo_forge.models import prompting
 from halo_forge.models.llamacpp.build import RunningModel
+from halo_forge.models.prompts import prompting
 from halo_forge.types import JSONObject, thinking
 
 

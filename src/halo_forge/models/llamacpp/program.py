@@ -30,9 +30,9 @@ from pathlib import Path
 
 import httpx
 
-from halo_forge._util.child import Child
-from halo_forge._util.closing import on_failure
-from halo_forge._util.hangs import HangWatch
+from halo_forge._util.processes.child import Child
+from halo_forge._util.processes.closing import on_failure
+from halo_forge._util.processes.hangs import HangWatch
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, ModelError, first_line, last_line
 from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.llamacpp.build import (

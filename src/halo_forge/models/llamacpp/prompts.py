@@ -9,11 +9,11 @@ from pathlib import Path
 from halo_forge.errors import TemplateRefused
 from halo_forge.host import shell_quote
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import QUESTION, recorded_date, thinking_in_effect
-from halo_forge.models.gguf import GGUFHeader
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.options import LlamaOptions
-from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, choose, gguf_evidence, gguf_template
+from halo_forge.models.prompts.chat_template import QUESTION, recorded_date, thinking_in_effect
+from halo_forge.models.prompts.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, choose, gguf_evidence, gguf_template
+from halo_forge.models.weights.gguf import GGUFHeader
 from halo_forge.types import PromptStyle
 
 CHATML_TOOLS = Path(__file__).with_name("chatml_tools.jinja")

@@ -15,9 +15,9 @@ from copy import copy
 from dataclasses import replace
 
 from halo_forge.errors import ModelError
-from halo_forge.models.gguf import GGUFHeader, file_size
 from halo_forge.models.llamacpp import kv_cache
 from halo_forge.models.llamacpp.build import ServerPlan
+from halo_forge.models.weights.gguf import GGUFHeader, file_size
 from halo_forge.sandbox.cgroups import free_memory
 
 _CPU_SLOTS, _MAX_GPU_SLOTS = 16, 64  # a slot generates one sample at a time

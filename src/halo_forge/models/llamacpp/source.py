@@ -17,7 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import urljoin
 
-from halo_forge._util.download import DownloadError, download, unpack
+from halo_forge._util.caching.download import DownloadError, download, unpack
 from halo_forge.errors import ModelError, convert_errors
 
 _PYPI = "https://pypi.org/simple"

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from halo_forge.errors import EngineError
-from halo_forge.models import prompting, token_healing
-from halo_forge.models.answer_watch import Ending, EndRule
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.decoding.answer_watch import Ending, EndRule
 from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.prompts import prompting, token_healing
+from halo_forge.models.remote.apis.token_counts import read_timings
+from halo_forge.models.remote.apis.tool_calls import UNPARSED_CALL, CallReader
 from halo_forge.models.remote.failures import reports_broken_call, reports_server_fault
-from halo_forge.models.remote.token_counts import read_timings
-from halo_forge.models.remote.tool_calls import UNPARSED_CALL, CallReader
 from halo_forge.models.wire.chat import REASONING_CONTENT, EchoReader
 from halo_forge.types import FinishReason, PromptStyle, thinking
 from halo_forge.types.running import RunningAnswer

@@ -1,6 +1,6 @@
 """Engine ``openvino``: directories, hub ids and LoRA adapters on a CPU, faster than torch.
 
-The sampling loop is in `halo_forge.models.generation_loop`. The graph is exported from transformers once and cached
+The sampling loop is in `models.decoding.generation_loop`. The graph is exported from transformers once and cached
 (`export`), and runs with paged attention (`graph`). Tokenizer and chat template are those of transformers, as in engine
 ``transformers``.
 
@@ -20,13 +20,13 @@ import openvino
 
 from halo_forge.errors import EngineUnfit
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import resolve
-from halo_forge.models.generation_loop import DecoderEngine
+from halo_forge.models.decoding.generation_loop import DecoderEngine
 from halo_forge.models.openvino.export import export_graph, export_obstacle
 from halo_forge.models.openvino.graph import Graph, PagedSlots, PrefilledBlocks
-from halo_forge.models.prompting import max_sequence_length
+from halo_forge.models.prompts.prompting import max_sequence_length
 from halo_forge.models.transformers.describe import context_of, read_config
 from halo_forge.models.transformers.load import read_prompt_tokenizer, usable_memory
+from halo_forge.models.weights.directories import resolve
 
 _MAX_SLOTS, _MAX_SLOTS_WITHOUT_AVX512 = 128, 64
 _TYPICAL_LENGTH = 1024  # tokens of a prompt with its answer. Longer ones leave some slots empty

@@ -31,14 +31,14 @@ from openvino.frontend.pytorch.fx_decoder import TorchFXPythonDecoder
 from transformers.masking_utils import ALL_MASK_ATTENTION_FUNCTIONS
 from transformers.modeling_utils import ALL_ATTENTION_FUNCTIONS
 
-from halo_forge._util.cache import cached_directory, evict
+from halo_forge._util.caching.cache import cached_directory, evict
 from halo_forge.errors import EngineUnfit, first_line
-from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint
 from halo_forge.models.openvino.graph import GRAPH, LAYERS, Graph, Layer
-from halo_forge.models.prompting import not_finite_error
+from halo_forge.models.prompts.prompting import not_finite_error
 from halo_forge.models.transformers.describe import describe
 from halo_forge.models.transformers.load import load, usable_memory
 from halo_forge.models.transformers.slots import unsupported_reason
+from halo_forge.models.weights.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint
 
 _log = logging.getLogger(__name__)
 

@@ -10,8 +10,8 @@ import re
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.remote.model_names import is_other_model
-from halo_forge.models.remote.reply import Choice
+from halo_forge.models.remote.apis.reply import Choice
+from halo_forge.models.remote.discovery.model_names import is_other_model
 from halo_forge.models.remote.server_kinds import LLAMACPP, ServedModel
 from halo_forge.types import Anomaly, FinishReason, thinking
 

@@ -28,21 +28,22 @@ from halo_forge.answers.opened_thinking import Opening
 from halo_forge.errors import EngineError
 from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
 from halo_forge.models.messages import Prompt, Reply, Request
-from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
-from halo_forge.models.prompting import style_of
-from halo_forge.models.remote import connection, servers
-from halo_forge.models.remote.address import Address
+from halo_forge.models.prompts.prompt_style import WITHOUT_TEMPLATE, PromptChoice
+from halo_forge.models.prompts.prompting import style_of
 from halo_forge.models.remote.affinity import SlotAffinity
+from halo_forge.models.remote.apis.first_format import first_format
+from halo_forge.models.remote.apis.sampling_fields import chosen_fields
+from halo_forge.models.remote.connecting import connection
+from halo_forge.models.remote.connecting.address import Address
+from halo_forge.models.remote.connecting.credentials import Credentials
+from halo_forge.models.remote.connecting.http import RetryPolicy, ServerClient, ask_server
 from halo_forge.models.remote.continuation import Continuation
-from halo_forge.models.remote.credentials import Credentials
+from halo_forge.models.remote.discovery import servers
+from halo_forge.models.remote.discovery.fingerprint import take_fingerprint
+from halo_forge.models.remote.discovery.listed_prices import Pricing
+from halo_forge.models.remote.discovery.prompts import find_prompts, known_tokens
 from halo_forge.models.remote.failures import FatalRefusal
-from halo_forge.models.remote.fingerprint import take_fingerprint
-from halo_forge.models.remote.first_format import first_format
-from halo_forge.models.remote.http import RetryPolicy, ServerClient, ask_server
-from halo_forge.models.remote.listed_prices import Pricing
-from halo_forge.models.remote.prompts import find_prompts, known_tokens
 from halo_forge.models.remote.requesting import Requester
-from halo_forge.models.remote.sampling_fields import chosen_fields
 from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Overflow, ServedModel
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
 from halo_forge.models.spending import Spending

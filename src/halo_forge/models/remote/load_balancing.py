@@ -21,10 +21,10 @@ from halo_forge.answers.opened_thinking import Opening
 from halo_forge.errors import EngineError, GenerationStopped, ModelError, first_line
 from halo_forge.models.base import Capabilities, split_requests
 from halo_forge.models.messages import NOTHING_YET, Prompt, Reply, Request
-from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
-from halo_forge.models.remote.address import Address
+from halo_forge.models.prompts.prompt_style import WITHOUT_TEMPLATE, PromptChoice
+from halo_forge.models.remote.connecting.address import Address
+from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
 from halo_forge.models.remote.engine import OpenAIEngine
-from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.models.request_pool import POLL_S, join_threads, start_thread
 from halo_forge.types import JSONObject, SampleKey
 

@@ -16,13 +16,21 @@ from http import HTTPStatus
 from pathlib import PurePath
 
 from halo_forge.errors import ModelError, NoToolCalls
-from halo_forge.models import prompting, token_healing
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
-from halo_forge.models.remote import servers
-from halo_forge.models.remote.cache_marks import CacheMarks
+from halo_forge.models.prompts import prompting, token_healing
+from halo_forge.models.remote.apis.cache_marks import CacheMarks
+from halo_forge.models.remote.apis.earlier_replies import EchoRules
+from halo_forge.models.remote.apis.reply import Choice
+from halo_forge.models.remote.apis.request_format import RequestFormat, rejected_settings, without_rejected
+from halo_forge.models.remote.apis.sampling_fields import ThinkingField, chosen_fields
+from halo_forge.models.remote.apis.tool_calls import UNPARSED_CALL
 from halo_forge.models.remote.checks import AnswerChecks
-from halo_forge.models.remote.earlier_replies import EchoRules
+from halo_forge.models.remote.connecting.http import Backoff, ServerClient
+from halo_forge.models.remote.connecting.throttle import Throttle
+from halo_forge.models.remote.discovery import servers
+from halo_forge.models.remote.discovery.listed_prices import Pricing
+from halo_forge.models.remote.discovery.opened_thinking import OpenedThinking
 from halo_forge.models.remote.early_stop import EarlyStop
 from halo_forge.models.remote.failures import (
     BrokenStream,
@@ -33,20 +41,12 @@ from halo_forge.models.remote.failures import (
     RequestRejected,
     TransientError,
 )
-from halo_forge.models.remote.http import Backoff, ServerClient
-from halo_forge.models.remote.listed_prices import Pricing
-from halo_forge.models.remote.ollama_context import OllamaContext
-from halo_forge.models.remote.opened_thinking import OpenedThinking
+from halo_forge.models.remote.limits.ollama_context import OllamaContext
+from halo_forge.models.remote.limits.request_limit import PromptTooLong, RequestLimit
+from halo_forge.models.remote.limits.server_limits import ServerLimits
 from halo_forge.models.remote.refusals import GeneralRefusalTest, RefusalTest, Refused
-from halo_forge.models.remote.reply import Choice
-from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, without_rejected
-from halo_forge.models.remote.request_limit import PromptTooLong, RequestLimit
-from halo_forge.models.remote.sampling_fields import ThinkingField, chosen_fields
 from halo_forge.models.remote.sender import Sender, control_question, tokens_left
 from halo_forge.models.remote.server_kinds import GATEWAY_FIELDS, LM_STUDIO, OLLAMA, Api
-from halo_forge.models.remote.server_limits import ServerLimits
-from halo_forge.models.remote.throttle import Throttle
-from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.models.spending import Spending
 from halo_forge.types import FinishReason, PromptStyle, thinking
 from halo_forge.types.usage import NO_TOKENS, Latency, Usage

@@ -11,19 +11,19 @@ from typing import Protocol
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Request
-from halo_forge.models.remote import servers
-from halo_forge.models.remote.cache_marks import CacheMarks
+from halo_forge.models.remote.apis.cache_marks import CacheMarks
+from halo_forge.models.remote.apis.reply import Choice, ReplyReader, StartReader
+from halo_forge.models.remote.apis.request_format import RequestFormat, request_body, request_headers
+from halo_forge.models.remote.connecting.http import Backoff, Reader, ServerClient
+from halo_forge.models.remote.discovery import servers
+from halo_forge.models.remote.discovery.listed_prices import Pricing
+from halo_forge.models.remote.discovery.opened_thinking import OpenedThinking
 from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
 from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_server_error, may_be_billed
-from halo_forge.models.remote.http import Backoff, Reader, ServerClient
-from halo_forge.models.remote.listed_prices import Pricing
-from halo_forge.models.remote.opened_thinking import OpenedThinking
+from halo_forge.models.remote.limits.server_limits import ServerLimits
 from halo_forge.models.remote.refusals import RefusalTest
-from halo_forge.models.remote.reply import Choice, ReplyReader, StartReader
-from halo_forge.models.remote.request_format import RequestFormat, request_body, request_headers
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_kinds import OLLAMA, Api
-from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.spending import Booking, Spending
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.usage import Usage

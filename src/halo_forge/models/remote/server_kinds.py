@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from pathlib import Path
 
-from halo_forge.models.chat_template import ChatTemplate
+from halo_forge.models.prompts.chat_template import ChatTemplate
 from halo_forge.models.remote.services import NO_RULES, Rules
 from halo_forge.types import Prices
 

@@ -17,7 +17,7 @@ def service_in(model: str) -> tuple[Service | None, str]:
 
 def local_advice(model: str) -> str | None:
     """What to type if a running Ollama or LM Studio has a model of this name."""
-    from halo_forge.models.remote.local_models import running_models  # the HTTP client is slow to import
+    from halo_forge.models.remote.discovery.local_models import running_models  # the HTTP client is slow to import
 
     models = running_models()
     found = [one for one in models if one.is_named(model)] or [

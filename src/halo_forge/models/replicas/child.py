@@ -13,8 +13,8 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from typing import cast
 
-from halo_forge._util.remote import ParentConnection, to_picklable_error
-from halo_forge._util.threads import periodically, start_daemon
+from halo_forge._util.processes.remote import ParentConnection, to_picklable_error
+from halo_forge._util.processes.threads import periodically, start_daemon
 from halo_forge.errors import EngineError, HaloForgeError, first_line
 from halo_forge.models.base import capabilities
 from halo_forge.models.local import LocalEngine

@@ -16,21 +16,21 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, cast
 
-from halo_forge._util.closing import on_failure
-from halo_forge._util.hangs import HangWatch, log_tail
-from halo_forge._util.remote import start_connected
+from halo_forge._util.processes.closing import on_failure
+from halo_forge._util.processes.hangs import HangWatch, log_tail
+from halo_forge._util.processes.remote import start_connected
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ModelError, stop_if_cancelled
 from halo_forge.models.base import Capabilities, ModelInfo, Placement
-from halo_forge.models.cards import card_count, cards_per_replica, chosen_count, worker_environment
-from halo_forge.models.layout import EngineChoice, Layout, Machine, plan_layout
+from halo_forge.models.hardware.cards import card_count, cards_per_replica, chosen_count, worker_environment
+from halo_forge.models.hardware.layout import EngineChoice, Layout, Machine, plan_layout
+from halo_forge.models.hardware.sizing import this_machine
 from halo_forge.models.llamacpp import LlamaCppEngine
 from halo_forge.models.local import EngineWrapper, LocalEngine
 from halo_forge.models.messages import Reply, Request
-from halo_forge.models.prompting import max_sequence_length
+from halo_forge.models.prompts.prompting import max_sequence_length
 from halo_forge.models.remote.load_balancing import Dispatcher
 from halo_forge.models.replicas import protocol
 from halo_forge.models.request_pool import POLL_S
-from halo_forge.models.sizing import this_machine
 from halo_forge.models.vllm.process import EXIT_GRACE_S
 from halo_forge.sandbox.cgroups import free_memory
 from halo_forge.types.running import Changes, RunningAnswers

@@ -19,9 +19,9 @@ from typing import Any
 import torch
 from safetensors import safe_open
 
-from halo_forge._util.cache import free_bytes
+from halo_forge._util.caching.cache import free_bytes
 from halo_forge.errors import ModelError
-from halo_forge.models.directories import ADAPTER_FILE
+from halo_forge.models.weights.directories import ADAPTER_FILE
 
 _PEFT_PREFIX = "base_model.model."
 _LORA_PART = re.compile(r"(\.base_layer)*\.lora_.*")  # ".lora_A.weight" after a layer's name

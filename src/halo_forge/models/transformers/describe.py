@@ -21,7 +21,7 @@ from transformers.quantizers import AutoHfQuantizer, AutoQuantizationConfig
 
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.base import dtype_of_tensors, library_errors
-from halo_forge.models.description import (
+from halo_forge.models.weights.description import (
     BITSANDBYTES,
     KERNEL_PACKAGES,
     KvCache,
@@ -29,7 +29,7 @@ from halo_forge.models.description import (
     weight_format,
     why_not_4_bits,
 )
-from halo_forge.models.directories import Checkpoint, weight_bytes
+from halo_forge.models.weights.directories import Checkpoint, weight_bytes
 
 # Without the second, transformers asks on the terminal whether to run the code that comes with a model.
 OWN_CODE_ONLY = {"local_files_only": True, "trust_remote_code": False}

@@ -1,6 +1,6 @@
 """Engine ``transformers``: directories, hub ids and LoRA adapters, through torch.
 
-The sampling loop is in `halo_forge.models.generation_loop`. Nothing is padded: each prompt is processed separately, and
+The sampling loop is in `models.decoding.generation_loop`. Nothing is padded: each prompt is processed separately, and
 in a step each sequence has its own position. The `generate` method of transformers can do neither, and draws all
 samples from one random stream.
 
@@ -26,12 +26,10 @@ import transformers
 
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings, common_prefix_len
-from halo_forge.models.description import UNMERGED, ModelDescription
-from halo_forge.models.directories import resolve
-from halo_forge.models.generation_loop import DecoderEngine
-from halo_forge.models.layout import gpu_dtype
-from halo_forge.models.prompting import max_sequence_length
-from halo_forge.models.sizing import this_machine
+from halo_forge.models.decoding.generation_loop import DecoderEngine
+from halo_forge.models.hardware.layout import gpu_dtype
+from halo_forge.models.hardware.sizing import this_machine
+from halo_forge.models.prompts.prompting import max_sequence_length
 from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.generate import BatchGenerator
 from halo_forge.models.transformers.load import (
@@ -45,6 +43,8 @@ from halo_forge.models.transformers.load import (
     usable_memory,
 )
 from halo_forge.models.transformers.slots import ROWS, PrefilledCache, TorchSlots, prefill, unsupported_reason
+from halo_forge.models.weights.description import UNMERGED, ModelDescription
+from halo_forge.models.weights.directories import resolve
 
 _MAX_SLOTS = {"cpu": 64, "cuda": 256}
 _MIN_SHARED_TOKENS = 256  # a shorter prefix that is shared with the previous prompt is not reused

@@ -17,9 +17,9 @@ import torch
 import transformers
 
 from halo_forge.errors import is_out_of_memory
-from halo_forge.models.generation_loop import SequenceQueue, half_of
+from halo_forge.models.decoding.generation_loop import SequenceQueue, half_of
+from halo_forge.models.decoding.token_sequence import TokenSequence, extend
 from halo_forge.models.messages import Reply
-from halo_forge.models.token_sequence import TokenSequence, extend
 
 _log = logging.getLogger(__name__)
 

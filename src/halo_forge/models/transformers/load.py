@@ -21,12 +21,10 @@ import transformers
 
 from halo_forge.errors import ModelError, pip_install
 from halo_forge.models.base import Placement, SamplingSettings
-from halo_forge.models.description import BITSANDBYTES, ModelDescription
-from halo_forge.models.directories import Checkpoint, has_vocabulary, weight_files
-from halo_forge.models.gpu import STRIX_HALO, machine_gpu
-from halo_forge.models.gpu_advice import triton_advice
-from halo_forge.models.gpu_memory import free_gpu_memory
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.hardware.gpu import STRIX_HALO, machine_gpu
+from halo_forge.models.hardware.gpu_advice import triton_advice
+from halo_forge.models.hardware.gpu_memory import free_gpu_memory
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers import adapters
 from halo_forge.models.transformers.describe import (
     OWN_CODE_ONLY,
@@ -38,6 +36,8 @@ from halo_forge.models.transformers.describe import (
     read_config,
     stays_packed,
 )
+from halo_forge.models.weights.description import BITSANDBYTES, ModelDescription
+from halo_forge.models.weights.directories import Checkpoint, has_vocabulary, weight_files
 
 _MXFP4 = "mxfp4"
 _TOKENIZER_FILE = "tokenizer.json"

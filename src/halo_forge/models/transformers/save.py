@@ -10,8 +10,8 @@ from typing import Any
 
 import transformers
 
-from halo_forge.models.directories import MODEL_FILE, Checkpoint
 from halo_forge.models.transformers.load import read_tokenizer, takes_images
+from halo_forge.models.weights.directories import MODEL_FILE, Checkpoint
 from halo_forge.sandbox.cgroups import free_memory
 from halo_forge.types import JSONObject
 

@@ -33,17 +33,15 @@ import torch
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, pip_install, stop_if_cancelled
 from halo_forge.models.base import Capabilities, Placement, SamplingSettings, split_requests
-from halo_forge.models.description import BITSANDBYTES, ModelDescription
-from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
-from halo_forge.models.generation_loop import SequenceQueue
-from halo_forge.models.gpu_advice import shared_memory_advice
-from halo_forge.models.layout import gpu_dtype, unified_share
+from halo_forge.models.decoding.generation_loop import SequenceQueue
+from halo_forge.models.decoding.token_sequence import TokenSequence
+from halo_forge.models.hardware.gpu_advice import shared_memory_advice
+from halo_forge.models.hardware.layout import gpu_dtype, unified_share
+from halo_forge.models.hardware.sizing import this_machine
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.packages import not_installed
-from halo_forge.models.prompting import max_sequence_length
+from halo_forge.models.prompts.prompting import max_sequence_length
 from halo_forge.models.request_pool import POLL_S, RequestPool
-from halo_forge.models.sizing import this_machine
-from halo_forge.models.token_sequence import TokenSequence
 from halo_forge.models.transformers.adapters import adapted_layers, adapter_shapes, missing_layers
 from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.load import (
@@ -57,6 +55,8 @@ from halo_forge.models.transformers.load import (
 )
 from halo_forge.models.vllm.process import EXIT_GRACE_S, VllmProcess, engine_options, options_for_retry, shown
 from halo_forge.models.vllm.worker import EXTENSION
+from halo_forge.models.weights.description import BITSANDBYTES, ModelDescription
+from halo_forge.models.weights.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.types import FinishReason, JSONObject
 
 _MAX_NUM_SEQS = {"cpu": 64, "cuda": 256}

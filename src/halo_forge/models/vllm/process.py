@@ -28,9 +28,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.child import Child, python_module
-from halo_forge._util.hangs import HangWatch
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.processes.child import Child, python_module
+from halo_forge._util.processes.hangs import HangWatch
+from halo_forge._util.processes.threads import start_daemon
 from halo_forge.errors import ModelError, did_you_mean
 from halo_forge.models.request_pool import JOIN_TIMEOUT_S
 from halo_forge.types import JSONObject

@@ -13,9 +13,9 @@ from typing import Any
 
 from halo_forge.errors import json_type
 from halo_forge.problems.cases import operations
+from halo_forge.problems.checks.findings import is_test_key_name
 from halo_forge.problems.datasets.unpack import Unreadable, decode_value, is_encoded, is_source
-from halo_forge.problems.findings import is_test_key_name
-from halo_forge.problems.jsonl import TEST_KEYS
+from halo_forge.problems.own_files.jsonl import TEST_KEYS
 from halo_forge.types import JSONObject
 from halo_forge.types.calls import Calls
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge._util.files import Record, Source
+from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import pluralise
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.exercism.exercise import CONFIG, Exercise

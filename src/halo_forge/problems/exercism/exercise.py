@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from halo_forge._util.decoding import decode
+from halo_forge._util.readers.decoding import decode
 from halo_forge.errors import quote
 from halo_forge.problems.projects.tree import LEFT_OUT, read_tree
 from halo_forge.types.languages import NAMES, Language

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from halo_forge._util.files import Source
+from halo_forge._util.readers.files import Source
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems import exercism
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.exercism.tracks import TRACKS
-from halo_forge.problems.pinned import PinnedRepository
 from halo_forge.problems.selection import Selection
+from halo_forge.problems.sets.pinned import PinnedRepository
 from halo_forge.types.languages import NAMES
 
 NAME = "polyglot"

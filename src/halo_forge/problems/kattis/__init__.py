@@ -9,9 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge._util.files import Record, Source
+from halo_forge._util.readers.files import Record, Source
 from halo_forge.problems.base import Format, ProblemSet, build_set
-from halo_forge.problems.findings import FileFinding, caveats_of
+from halo_forge.problems.checks.findings import FileFinding, caveats_of
 from halo_forge.problems.kattis.cases import read_cases
 from halo_forge.problems.kattis.package import METADATA, Package, PackageError
 from halo_forge.problems.kattis.programs import default_comparison, read_submissions, read_validator

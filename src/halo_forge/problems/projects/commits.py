@@ -12,7 +12,7 @@ from typing import Annotated
 from pydantic import Field
 
 from halo_forge.errors import quote
-from halo_forge.problems.fields import ClosedRecord, Text
+from halo_forge.problems.own_files.fields import ClosedRecord, Text
 from halo_forge.problems.projects.objects import Objects
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.types import Problem, SampleForm

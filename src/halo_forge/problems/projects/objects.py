@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from halo_forge._util.records import Source
+from halo_forge._util.readers.records import Source
 from halo_forge.errors import quote
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
 from halo_forge.types.project import Tree, is_safe_relative_path

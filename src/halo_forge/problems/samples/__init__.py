@@ -17,11 +17,11 @@ from collections.abc import Container, Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from halo_forge._util.files import Source
+from halo_forge._util.readers.files import Source
 from halo_forge.answers.opened_thinking import OpeningEvidence
 from halo_forge.errors import SampleFileError, pluralise
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.fields import is_prose
+from halo_forge.problems.own_files.fields import is_prose
 from halo_forge.problems.samples.folder import fingerprint, read_folder
 from halo_forge.problems.samples.formats import (
     COLUMNS,

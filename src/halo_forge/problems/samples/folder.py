@@ -11,8 +11,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from halo_forge._util.cache import file_sha256
-from halo_forge._util.files import Source, open_file, read_records, read_text
+from halo_forge._util.caching.cache import file_sha256
+from halo_forge._util.readers.files import Source, open_file, read_records, read_text
 from halo_forge.errors import SampleFileError, os_errors, quote
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.ids import IdIndex

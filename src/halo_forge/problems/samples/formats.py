@@ -19,13 +19,13 @@ from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
-from halo_forge._util.files import Item, Record, Source, as_record, open_file, read_items, reject_nan
+from halo_forge._util.readers.files import Item, Record, Source, as_record, open_file, read_items, reject_nan
 from halo_forge.errors import UserError, closest, json_type, quote
 from halo_forge.host import shell_join
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.fields import number_as_text, whole_number
 from halo_forge.problems.ids import IdIndex, is_positional
-from halo_forge.problems.keys import NO_KEYS, Keys, keys_of, likely_key
+from halo_forge.problems.own_files.fields import number_as_text, whole_number
+from halo_forge.problems.own_files.keys import NO_KEYS, Keys, keys_of, likely_key
 from halo_forge.types import Anomaly, FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
 from halo_forge.types.episode import Episode
 from halo_forge.types.usage import MAX_SAMPLE_TOKENS

@@ -31,7 +31,7 @@ from markupsafe import Markup
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
-from halo_forge.report.comparison_text import Cell, without_empty_columns
+from halo_forge.report.content.comparison_text import Cell, without_empty_columns
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
@@ -39,8 +39,8 @@ from halo_forge.report.html.leaderboard import leaderboard_content
 from halo_forge.report.html.packing import pack, page_index
 from halo_forge.report.html.raft import raft_content
 from halo_forge.report.html.runs import Baseline, ListedRun, runs_content
-from halo_forge.results.companion_files import ResultEvidence, evidence_of, joined_evidence
 from halo_forge.results.raft_run import RaftRun
+from halo_forge.results.reading.companion_files import ResultEvidence, evidence_of, joined_evidence
 from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject
 from halo_forge.types.caveat_kinds import Severity

@@ -16,10 +16,10 @@ from halo_forge._util.truncate import excerpt
 from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
-from halo_forge.report.agent_text import is_agent
-from halo_forge.report.caveat_text import CaveatLine, remark_line
-from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
-from halo_forge.report.comparison_text import (
+from halo_forge.report.content.agent_text import is_agent
+from halo_forge.report.content.caveat_text import CaveatLine, remark_line
+from halo_forge.report.content.chart_data import curves, outcome_bars, results_by_model
+from halo_forge.report.content.comparison_text import (
     DISTINGUISHABLE,
     OWN_SCORE,
     UNKNOWN,
@@ -31,29 +31,29 @@ from halo_forge.report.comparison_text import (
     rerun_sentence,
     verdict,
 )
-from halo_forge.report.cut_text import measure_within_limit
-from halo_forge.report.gate_text import gate_lines
-from halo_forge.report.html import charts
-from halo_forge.report.html.effort import effort_section, hardware_section, resource_section, trade_off_sections
-from halo_forge.report.html.episodes import endings_section, failure_section, review_section
-from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, transposed
-from halo_forge.report.numbers import NO_ESTIMATE, format_interval, format_percent, format_period, format_points
-from halo_forge.report.ranking_summary import (
+from halo_forge.report.content.cut_text import measure_within_limit
+from halo_forge.report.content.gate_text import gate_lines
+from halo_forge.report.content.numbers import NO_ESTIMATE, format_interval, format_percent, format_period, format_points
+from halo_forge.report.content.ranking_summary import (
     HOW_TESTED,
     ScoreLine,
     compared_lines,
     practical_lines,
     score_lines,
 )
-from halo_forge.report.ranking_text import shows_ranks
-from halo_forge.report.resource_text import score_title
-from halo_forge.report.tries_text import gain_lines
-from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.report.content.ranking_text import shows_ranks
+from halo_forge.report.content.resource_text import score_title
+from halo_forge.report.content.tries_text import gain_lines
+from halo_forge.report.html import charts
+from halo_forge.report.html.effort import effort_section, hardware_section, resource_section, trade_off_sections
+from halo_forge.report.html.episodes import endings_section, failure_section, review_section
+from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, transposed
 from halo_forge.results.other_tools.trials import own_score
+from halo_forge.results.reading.companion_files import ResultEvidence
+from halo_forge.results.reading.unfinished import is_running
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
 from halo_forge.results.tries import first_try, solved_in_any_try
-from halo_forge.results.unfinished import is_running
 from halo_forge.types import Caveat, Outcome
 from halo_forge.types.caveat_kinds import Severity
 

@@ -14,10 +14,10 @@ from dataclasses import dataclass
 
 from markupsafe import Markup
 
-from halo_forge.report.chart_data import Curve
+from halo_forge.report.content.chart_data import Curve
+from halo_forge.report.content.numbers import format_interval, format_percent
 from halo_forge.report.html.parts import element, points
-from halo_forge.report.numbers import format_interval, format_percent
-from halo_forge.report.terminal import OUTCOME_MEANINGS
+from halo_forge.report.terminal.result import OUTCOME_MEANINGS
 from halo_forge.types import Estimate, Outcome
 
 MIN_POINTS = 5  # with fewer points than this, a table says the same in less space

@@ -13,13 +13,13 @@ from markupsafe import Markup
 
 from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.errors import first_few
+from halo_forge.report.content.numbers import format_seconds, format_significant
+from halo_forge.report.content.ranking_text import leaders
+from halo_forge.report.content.resource_text import main_trade_offs, resource_table, score_title
 from halo_forge.report.html import charts
 from halo_forge.report.html.parts import Section, transposed
 from halo_forge.report.html.scatter import scatter_chart
-from halo_forge.report.numbers import format_seconds, format_significant
-from halo_forge.report.ranking_text import leaders
-from halo_forge.report.resource_text import main_trade_offs, resource_table, score_title
-from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.results.schema import Hardware, Result
 from halo_forge.results.tries import AfterTries, first_try
 

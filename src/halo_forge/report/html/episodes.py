@@ -10,14 +10,14 @@ from markupsafe import Markup
 
 from halo_forge.comparison import Row
 from halo_forge.models.messages import without_none
-from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS, SIDE_STEP_TITLES, episode_warnings
-from halo_forge.report.caveat_text import ending_of
-from halo_forge.report.comparison_text import UNKNOWN, Cell
+from halo_forge.report.content.agent_text import ENDING_MEANINGS, FACT_LABELS, SIDE_STEP_TITLES, episode_warnings
+from halo_forge.report.content.caveat_text import ending_of
+from halo_forge.report.content.comparison_text import UNKNOWN, Cell
+from halo_forge.report.content.transcript import failure_text, missing_reply, repetitions, text_without_command
 from halo_forge.report.html.parts import Section, element, filter_link, text_lines
-from halo_forge.report.review import Review
-from halo_forge.report.transcript import failure_text, missing_reply, repetitions, text_without_command
-from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.report.terminal.review import Review
 from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts
+from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject, Outcome, Sample
 from halo_forge.types.episode import AgentFormat, Call, Ending, Step

@@ -10,9 +10,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from halo_forge.comparison import Leaderboard
-from halo_forge.report.chart_data import results_by_model
-from halo_forge.report.comparison_text import against_baseline
-from halo_forge.report.gate_text import gate_lines
+from halo_forge.report.content.chart_data import results_by_model
+from halo_forge.report.content.comparison_text import against_baseline
+from halo_forge.report.content.gate_text import gate_lines
+from halo_forge.report.content.leaderboard_text import legend, score_tables
+from halo_forge.report.content.ranking_summary import (
+    scope,
+)
+from halo_forge.report.content.ranking_text import shows_differences
 from halo_forge.report.html.build import (
     Content,
     badge_and_sentence,
@@ -26,12 +31,7 @@ from halo_forge.report.html.build import (
 from halo_forge.report.html.effort import resource_section
 from halo_forge.report.html.episodes import failure_section
 from halo_forge.report.html.parts import Section
-from halo_forge.report.leaderboard_text import legend, score_tables
-from halo_forge.report.ranking_summary import (
-    scope,
-)
-from halo_forge.report.ranking_text import shows_differences
-from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.results.reading.companion_files import ResultEvidence
 
 
 def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:

@@ -28,20 +28,20 @@ from halo_forge._util.truncate import CUT, LEFT_OUT, truncate, without_middle
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import pluralise
 from halo_forge.models.messages import without_none
-from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.report.agent_text import ENDING_MEANINGS, FACT_LABELS
-from halo_forge.report.chart_data import results_by_model
+from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.report.content.agent_text import ENDING_MEANINGS, FACT_LABELS
+from halo_forge.report.content.chart_data import results_by_model
+from halo_forge.report.content.ranking_text import table_order
+from halo_forge.report.content.transcript import changed_nothing, detail_of
 from halo_forge.report.html.episodes import episode_fields, outline_fields
 from halo_forge.report.html.markdown import with_trees
 from halo_forge.report.html.task_starts import task_starts
-from halo_forge.report.ranking_text import table_order
-from halo_forge.report.terminal import OUTCOME_MEANINGS
-from halo_forge.report.transcript import changed_nothing, detail_of
-from halo_forge.results.companion_files import ResultEvidence, StoredAnswer, with_stored_ids
+from halo_forge.report.terminal.result import OUTCOME_MEANINGS
+from halo_forge.results.reading.companion_files import ResultEvidence, StoredAnswer, with_stored_ids
+from halo_forge.results.reading.unjudged import Stage, UnjudgedEpisode
 from halo_forge.results.schema import Result
 from halo_forge.results.shortening import shortened_answer
 from halo_forge.results.tries import first_try
-from halo_forge.results.unjudged import Stage, UnjudgedEpisode
 from halo_forge.types import JSONObject, Outcome
 
 LARGEST_BYTES = 28_000_000  # for all blocks; the rest of the page is small

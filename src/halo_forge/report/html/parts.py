@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 from markupsafe import Markup, escape
 
-from halo_forge.report.comparison_text import Cell
+from halo_forge.report.content.comparison_text import Cell
 from halo_forge.report.escaping import printable
 
 MAX_COLUMNS = 6  # results that fit side by side

@@ -9,12 +9,9 @@ from collections.abc import Iterator
 
 from halo_forge._util.truncate import excerpt, truncate
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import Cell, rate_cell
-from halo_forge.report.html import charts
-from halo_forge.report.html.build import MAX_SETTING_CHARS, Content, flat_settings
-from halo_forge.report.html.parts import Section, Table, text_lines
-from halo_forge.report.numbers import format_percent, format_points
-from halo_forge.report.raft_text import (
+from halo_forge.report.content.comparison_text import Cell, rate_cell
+from halo_forge.report.content.numbers import format_percent, format_points
+from halo_forge.report.content.raft_text import (
     all_differences,
     cycle_table,
     difference_in_words,
@@ -29,9 +26,12 @@ from halo_forge.report.raft_text import (
     sentences,
     warning_lines,
 )
-from halo_forge.report.ranking_summary import (
+from halo_forge.report.content.ranking_summary import (
     ScoreLine,
 )
+from halo_forge.report.html import charts
+from halo_forge.report.html.build import MAX_SETTING_CHARS, Content, flat_settings
+from halo_forge.report.html.parts import Section, Table, text_lines
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, GAIN, REFERENCE_CYCLE, SHAM, UNLIKE, WORSE, RaftRun
 
 _LONGEST_TEXT = 4_000  # characters of a sample

@@ -10,14 +10,14 @@ from urllib.parse import urlencode
 from markupsafe import Markup
 
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import Cell, rate_cell
+from halo_forge.report.content.comparison_text import Cell, rate_cell
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content
 from halo_forge.report.html.parts import element
 from halo_forge.results.other_tools.trials import lost_trials
 from halo_forge.results.raft_run import RaftRun
+from halo_forge.results.reading.unfinished import is_running
 from halo_forge.results.schema import Result
-from halo_forge.results.unfinished import is_running
 
 _COLUMNS = ("run", "pass@1", "state", "model", "problems", "last change")
 _CHECKBOX = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Compare {0}" data-role="tick {0}">')

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from markupsafe import Markup
 
 from halo_forge.comparison.resources import Point, Resource
+from halo_forge.report.content.numbers import format_interval, format_percent
+from halo_forge.report.content.resource_text import format_amount
 from halo_forge.report.html.parts import element
-from halo_forge.report.numbers import format_interval, format_percent
-from halo_forge.report.resource_text import format_amount
 
 _SIZES = {"on-desktop": (570, 220), "on-phone": (330, 280)}  # a scaled chart would have unreadable names
 _LEFT, _RIGHT, _TOP, _BOTTOM = 40, 22, 10, 24

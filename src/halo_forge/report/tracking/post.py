@@ -11,7 +11,7 @@ import threading
 import time
 from dataclasses import asdict
 
-from halo_forge._util.child import Child, python_module
+from halo_forge._util.processes.child import Child, python_module
 from halo_forge.report.tracking.base import TrackerRecord
 
 TIMEOUT_S = 120.0  # enough to upload a result's few megabytes over a slow connection

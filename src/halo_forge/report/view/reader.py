@@ -10,10 +10,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.problems.jsonl import StoredProblem
+from halo_forge.problems.own_files.jsonl import StoredProblem
 from halo_forge.report.html.task_starts import READ_CHARS
 from halo_forge.report.view.search import SearchTerm, searched_texts
-from halo_forge.results.companion_files import (
+from halo_forge.results.failure_facts import outline_of
+from halo_forge.results.other_tools.harbor import stored_at
+from halo_forge.results.reading.companion_files import (
     ResultEvidence,
     StoredAnswer,
     files_of_result,
@@ -21,12 +23,10 @@ from halo_forge.results.companion_files import (
     sample_gaps,
     scope_of,
 )
-from halo_forge.results.failure_facts import outline_of
-from halo_forge.results.find import load_results
-from halo_forge.results.other_tools.harbor import stored_at
+from halo_forge.results.reading.find import load_results
+from halo_forge.results.reading.unfinished import Restart, RunWatch, files_of_run, stamp_of, state_of
+from halo_forge.results.reading.unjudged import UnjudgedEpisode, Writing, read_unjudged, read_writing
 from halo_forge.results.schema import Result, RunState
-from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, stamp_of, state_of
-from halo_forge.results.unjudged import UnjudgedEpisode, Writing, read_unjudged, read_writing
 from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.following import StoreFollower, Tail, line_at
 from halo_forge.store.lines import decode_as, decode_judged

@@ -17,18 +17,18 @@ from weakref import WeakValueDictionary
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.comparison.odd_runs import without_odd_runs
 from halo_forge.errors import HaloForgeError
+from halo_forge.report.content.raft_text import summary_errors
+from halo_forge.report.content.ranking_text import shows_differences
 from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_served_html
 from halo_forge.report.html.packing import problem_content, unjudged_rows
 from halo_forge.report.html.runs import Baseline, ListedRun, page_address
-from halo_forge.report.raft_text import summary_errors
-from halo_forge.report.ranking_text import shows_differences
 from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
 from halo_forge.report.view.reader import RunReader
 from halo_forge.report.view.search import SearchTerm
 from halo_forge.report.view.writing import writing_content
-from halo_forge.results.companion_files import ResultEvidence, files_of_result, joined_id
 from halo_forge.results.other_tools.harbor import join_jobs, stored_at
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
+from halo_forge.results.reading.companion_files import ResultEvidence, files_of_result, joined_id
 from halo_forge.store.lines import decode_judged, parse_json
 from halo_forge.types import JSONObject
 

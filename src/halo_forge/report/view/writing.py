@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from halo_forge.errors import pluralise
-from halo_forge.report.running_text import answer_state, pace_text, writing_title
-from halo_forge.results.unjudged import Writing
+from halo_forge.report.content.running_text import answer_state, pace_text, writing_title
+from halo_forge.results.reading.unjudged import Writing
 from halo_forge.types import JSONObject
 from halo_forge.types.running import AnswerSoFar
 

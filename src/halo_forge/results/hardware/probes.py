@@ -25,7 +25,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from halo_forge.models.gpu import read_sysfs
+from halo_forge.models.hardware.gpu import read_sysfs
 from halo_forge.results.hardware.session import (
     Device,
     DeviceInfo,

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge.errors import SandboxError, convert_errors
 from halo_forge.host import container_host
 from halo_forge.sandbox import proc

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge._util.closing import Closeable
 from halo_forge._util.masking import masked
+from halo_forge._util.processes.closing import Closeable
 from halo_forge.errors import JudgeError, SandboxError, Shortage, UserError, os_errors, quote_path, require_linux
 from halo_forge.sandbox.base import (
     AUTO,

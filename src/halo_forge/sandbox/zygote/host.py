@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from multiprocessing.connection import wait
 from typing import TYPE_CHECKING, Any
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge.errors import convert_errors, last_line
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Zygote

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from halo_forge.errors import HostLost, JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Prompt, Reply, Request
-from halo_forge.models.prompting import MESSAGE_TOKENS
+from halo_forge.models.prompts.prompting import MESSAGE_TOKENS
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.solvers.agent.replies import step_from_reply
 from halo_forge.solvers.base import AgentSettings

@@ -18,7 +18,7 @@ from typing import Annotated, Any
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from halo_forge._util.files import Source, open_file, read_text
+from halo_forge._util.readers.files import Source, open_file, read_text
 from halo_forge.errors import UserError, first_line, quote_path
 from halo_forge.solvers.agent.config import AgentConfig, SubmitRule, name_of, template_variables
 from halo_forge.types import CommandResult

@@ -12,7 +12,7 @@ import threading
 from collections.abc import Iterator
 from dataclasses import replace
 
-from halo_forge._util.decoding import decode
+from halo_forge._util.readers.decoding import decode
 from halo_forge.errors import first_few
 from halo_forge.solvers.conversation import conversation
 from halo_forge.solvers.episodes.parallel import Ask, Play

@@ -26,8 +26,8 @@ from functools import cache
 from http import HTTPStatus
 
 from halo_forge._util.http_head import LimitedHandler
-from halo_forge._util.json_size import BYTES_PER_VALUE
-from halo_forge._util.threads import start_daemon
+from halo_forge._util.processes.threads import start_daemon
+from halo_forge._util.readers.json_size import BYTES_PER_VALUE
 from halo_forge.models.messages import Reply
 from halo_forge.models.wire.served import APIS
 from halo_forge.models.wire.served.base import MODEL, Incoming, ServedApi

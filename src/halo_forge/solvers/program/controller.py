@@ -13,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 
-from halo_forge._util.clock import RunningClock
+from halo_forge._util.processes.clock import RunningClock
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming

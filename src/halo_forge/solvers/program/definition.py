@@ -12,7 +12,7 @@ from typing import Annotated
 
 import msgspec
 
-from halo_forge._util.files import read_toml
+from halo_forge._util.readers.files import read_toml
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.types.episode import TOOL_ARGUMENT
 

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
 
-from halo_forge._util.cache import cache_root, file_sha256
+from halo_forge._util.caching.cache import cache_root, file_sha256
 from halo_forge.errors import ToolchainError, convert_errors, os_errors, quote_path
 from halo_forge.host import adding_to_image, container_host
 from halo_forge.solvers.program.definition import Program

@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 
-from halo_forge._util.json_size import BYTES_PER_VALUE, count_values, exceeds_depth
+from halo_forge._util.readers.json_size import BYTES_PER_VALUE, count_values, exceeds_depth
 from halo_forge.models.messages import Message, Reply, Tool, ToolCall, encodable
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.call_syntax import CALL_IN_THINKING, has_call_in_thinking

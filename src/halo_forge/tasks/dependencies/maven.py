@@ -11,7 +11,7 @@ import re
 from functools import partial
 from pathlib import Path
 
-from halo_forge._util.download import DownloadError, download
+from halo_forge._util.caching.download import DownloadError, download
 from halo_forge.errors import quote
 from halo_forge.host import apt_install
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError

@@ -17,7 +17,14 @@ from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from halo_forge._util.cache import cache_path, cached_directory, exclusive_lock, hold, part_directory, remove_directory
+from halo_forge._util.caching.cache import (
+    cache_path,
+    cached_directory,
+    exclusive_lock,
+    hold,
+    part_directory,
+    remove_directory,
+)
 from halo_forge._util.image_parts import parts_with, require_parts
 from halo_forge.errors import UserError, quote
 from halo_forge.host import own_command, shell_join

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from halo_forge._util.cache import cache_path
+from halo_forge._util.caching.cache import cache_path
 from halo_forge.errors import ToolchainError, quote, quote_path
 from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.types import Problem

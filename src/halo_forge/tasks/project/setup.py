@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from halo_forge._util.download import unpack
+from halo_forge._util.caching.download import unpack
 from halo_forge.errors import convert_errors, last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError, short_digest

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import Path, PurePosixPath
 
-from halo_forge._util.cache import cache_path, cached_directory
+from halo_forge._util.caching.cache import cache_path, cached_directory
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.answers.edits import edited_files, recaps
 from halo_forge.answers.extract import Refusal

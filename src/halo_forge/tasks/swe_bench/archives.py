@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge._util.download import DownloadError, download
+from halo_forge._util.caching.download import DownloadError, download
 from halo_forge.errors import os_errors
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache

@@ -22,7 +22,7 @@ import msgspec
 import rattler
 from rattler.exceptions import SolverError
 
-from halo_forge._util.cache import lock_directory
+from halo_forge._util.caching.cache import lock_directory
 from halo_forge.errors import last_line
 from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.swe_bench import cache, system_packages

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from halo_forge._util.cache import (
+from halo_forge._util.caching.cache import (
     SIZE_FILE,
     cache_path,
     directory_bytes,

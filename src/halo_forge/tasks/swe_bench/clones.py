@@ -16,9 +16,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge._util.cache import hold
-from halo_forge._util.child import run_child
+from halo_forge._util.caching.cache import hold
 from halo_forge._util.image_parts import require_parts
+from halo_forge._util.processes.child import run_child
 from halo_forge.errors import ToolchainError, last_line
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache

@@ -16,9 +16,9 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from halo_forge._util.cache import hold
-from halo_forge._util.child import python_module, run_child
+from halo_forge._util.caching.cache import hold
 from halo_forge._util.image_parts import require_parts
+from halo_forge._util.processes.child import python_module, run_child
 from halo_forge.errors import ToolchainError, last_line, pip_install
 from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.dependencies.store import DependencyError, short_digest

@@ -14,7 +14,7 @@ from typing import Any
 
 import yaml
 
-from halo_forge._util.files import Source, read_records
+from halo_forge._util.readers.files import Source, read_records
 from halo_forge.errors import first_line, quote
 from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.dependencies.store import DependencyError

@@ -13,7 +13,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass
 from statistics import fmean
 
-from halo_forge._util.cache import free_bytes
+from halo_forge._util.caching.cache import free_bytes
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import Cancelled, UserError, pluralise
 from halo_forge.tasks.base import SetUp

@@ -10,19 +10,19 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from halo_forge._util.files import is_of_a_run
+from halo_forge._util.readers.files import is_of_a_run
 from halo_forge.errors import UserError, option_of, pluralise, quote_path, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
-from halo_forge.results.result_file import starts_like_result
-from halo_forge.runs.inputs import read_ids
+from halo_forge.results.reading.result_file import starts_like_result
+from halo_forge.runs.session.inputs import read_ids
+from halo_forge.training.examples.forgeable import warn_of_passes_in_process, without_forgeable
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.rows import Row
 from halo_forge.training.exporting.samples import open_index
 from halo_forge.training.exporting.sources import exportable_problems, load_sources
 from halo_forge.training.exporting.spec import DataExport, ExportSpec
 from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
-from halo_forge.training.forgeable import warn_of_passes_in_process, without_forgeable
 from halo_forge.types import Feedback, TestStyle
 from halo_forge.types.events import Listener, Note
 

@@ -13,26 +13,26 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.cache import file_sha256
+from halo_forge._util.caching.cache import file_sha256
 from halo_forge.comparison.decision import Decision
 from halo_forge.errors import JudgedDifferently, ModelError, StoreError, UserError
-from halo_forge.models import hub
+from halo_forge.experiments.check import CheckRequest, check_in_child
+from halo_forge.experiments.decide import check_size, decide
+from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import Checkpoint, resolve
-from halo_forge.models.gguf import read_header, sha256_of
 from halo_forge.models.gguf_export.compare import PromptComparison, compare_prompts
 from halo_forge.models.gguf_export.convert import check_writer, needs_quantizer, write_gguf
 from halo_forge.models.gguf_export.modelfile import go_template, modelfile
 from halo_forge.models.gguf_export.tools import CONVERTER_PACKAGES, LlamaCppTools
 from halo_forge.models.packages import not_installed
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
-from halo_forge.runs.experiments.check import CheckRequest, check_in_child
-from halo_forge.runs.experiments.decide import check_size, decide
-from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.inputs import choose_problems, load_few_shot
-from halo_forge.runs.outputs import check_writable, page_output, safe_name, write_file
-from halo_forge.runs.precision import ALPHA
+from halo_forge.models.weights import hub
+from halo_forge.models.weights.directories import Checkpoint, resolve
+from halo_forge.models.weights.gguf import read_header, sha256_of
+from halo_forge.runs.estimates.precision import ALPHA
+from halo_forge.runs.session.inputs import choose_problems, load_few_shot
+from halo_forge.runs.session.outputs import check_writable, page_output, safe_name, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
@@ -46,7 +46,7 @@ from halo_forge.store.ownership import (
     set_aside_from,
 )
 from halo_forge.training import done_marker
-from halo_forge.training.examples import load_tokenizer
+from halo_forge.training.examples.tokenized import load_tokenizer
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note, ignore, waiting

@@ -20,10 +20,10 @@ from halo_forge.answers.extract.completions import reclassify_completion, trim_c
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.answers.lexer import JAVASCRIPT
 from halo_forge.models.base import SamplingSettings
-from halo_forge.runs.planning import estimated_tokens
+from halo_forge.runs.estimates.planning import estimated_tokens
 from halo_forge.solvers.prompts import chat_messages
-from halo_forge.training.episodes import episode_conversations
-from halo_forge.training.examples import ignores_special_tokens, split_thinking
+from halo_forge.training.examples.episodes import episode_conversations
+from halo_forge.training.examples.tokenized import ignores_special_tokens, split_thinking
 from halo_forge.training.exporting.samples import SelectedSample
 from halo_forge.types import JSONObject, Language, Problem, PromptStyle, SampleForm
 from halo_forge.verifiers.inside.source import UNPARSABLE, compile_completion

@@ -1,4 +1,4 @@
-"""Selects the samples of results for an export, by RAFT's rules (`halo_forge.training.select`).
+"""Selects the samples of results for an export, by RAFT's rules (`halo_forge.training.examples.select`).
 
 A run stores its samples in the order in which they were judged. They are sorted by problem in a temporary SQLite file,
 so memory holds only the kept samples of one problem, and a digest of each of its programs.
@@ -21,16 +21,16 @@ from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import StoreError, stop_if_cancelled
 from halo_forge.models.base import SamplingSettings
-from halo_forge.problems.shown_tests import copies_shown_tests
-from halo_forge.results.companion_files import files_of_result
+from halo_forge.problems.checks.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import Dropped
+from halo_forge.results.reading.companion_files import files_of_result
 from halo_forge.store import JudgedSample, Scope, read_samples_file
 from halo_forge.store.tries import read_tries, with_histories
-from halo_forge.training.episodes import episode_conversations
-from halo_forge.training.examples import split_thinking
+from halo_forge.training.examples.episodes import episode_conversations
+from halo_forge.training.examples.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
+from halo_forge.training.examples.tokenized import split_thinking
 from halo_forge.training.exporting.sources import ResultSource, is_of_a_cycle
 from halo_forge.training.exporting.spec import ExportSpec
-from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
 from halo_forge.types import FinishReason, Problem, PromptStyle, Sample, SampleForm, SampleKey
 from halo_forge.types.episode import Ending
 from halo_forge.version import PROMPT_REVISION

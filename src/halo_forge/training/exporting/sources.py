@@ -15,45 +15,37 @@ from functools import cache, partial
 from itertools import chain, islice
 from pathlib import Path
 
-from halo_forge._util.files import stem
-from halo_forge._util.loader_names import is_loader, without_function
+from halo_forge._util.readers.files import stem
+from halo_forge._util.readers.loader_names import is_loader, without_function
 from halo_forge.errors import ProblemFileError, ResultFileError, UserError, convert_errors, pluralise, quote, quote_path
 from halo_forge.host import local_path
-from halo_forge.problems import (
-    ProblemSet,
-    composed,
-    easy_go,
-    hub,
-    humaneval,
-    load_problems,
-    long_context,
-    mbxp,
-    swe_bench,
-)
-from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.exercism.tracks import TRACKS
-from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ids import IdIndex
-from halo_forge.problems.keys import Keys
-from halo_forge.problems.loaders import refuse_stored_loader
+from halo_forge.problems.own_files.gaps import reject_infilling_problems
+from halo_forge.problems.own_files.keys import Keys
+from halo_forge.problems.own_files.loaders import refuse_stored_loader
 from halo_forge.problems.registry import SET_FILE, is_known_set, load, names, set_name
 from halo_forge.problems.selection import Selection
+from halo_forge.problems.sets import composed, easy_go, humaneval, long_context, mbxp, swe_bench
+from halo_forge.problems.sets.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.problems.storage import hub
 from halo_forge.problems.task_edits import with_edits
 from halo_forge.results import load_results
-from halo_forge.results.companion_files import files_of_result, verdict_mismatch, with_stored_ids
-from halo_forge.results.find import entries_under
+from halo_forge.results.reading.companion_files import files_of_result, verdict_mismatch, with_stored_ids
+from halo_forge.results.reading.find import entries_under
 from halo_forge.results.schema import ProblemCount, Result
-from halo_forge.runs.inputs import read_ids
-from halo_forge.runs.judging import adapt_to_verifier, in_language_of
-from halo_forge.runs.outputs import safe_name
+from halo_forge.runs.session.inputs import read_ids
+from halo_forge.runs.session.judging import adapt_to_verifier, in_language_of
+from halo_forge.runs.session.outputs import safe_name
 from halo_forge.store import read_samples_file
 from halo_forge.store.identity import stored_record
 from halo_forge.store.ownership import declare, read_document
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import data_output
 from halo_forge.training.held_out import TRAINING_SETS, without_own_tests
-from halo_forge.training.plan import CyclePaths, RunPaths
+from halo_forge.training.raft.plan import CyclePaths, RunPaths
 from halo_forge.types.events import Listener, Note, ignore
 
 _MAX_SEARCHED_ENTRIES, _MAX_DEPTH = 50_000, 30

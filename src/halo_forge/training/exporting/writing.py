@@ -14,7 +14,7 @@ from typing import Any
 from halo_forge._util.image_parts import require_parts
 from halo_forge.errors import UserError, pip_install, quote_path
 from halo_forge.models.packages import not_installed
-from halo_forge.runs.outputs import check_writable
+from halo_forge.runs.session.outputs import check_writable
 from halo_forge.store import RunFiles, files
 from halo_forge.store.ownership import Output, declare
 from halo_forge.training.exporting.spec import PARQUET

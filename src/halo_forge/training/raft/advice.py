@@ -8,8 +8,8 @@ from dataclasses import replace
 from halo_forge.errors import pluralise
 from halo_forge.results.raft_run import Dropped, shown_reasons
 from halo_forge.training.enums import Keep, References
-from halo_forge.training.plan import Plan
-from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection
+from halo_forge.training.examples.select import SelectionRules, TrainingCandidate, TrainingSelection
+from halo_forge.training.raft.plan import Plan
 from halo_forge.types import FinishReason, JSONObject, Problem, Sample
 from halo_forge.types.episode import Ending
 from halo_forge.types.events import Listener, Note

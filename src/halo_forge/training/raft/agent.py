@@ -14,15 +14,15 @@ from pathlib import Path
 
 from halo_forge.errors import JudgeError, ModelError, ToolchainError, UserError, convert_errors
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
-from halo_forge.models.directories import resolve, short_name
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.llamacpp.options import LlamaOptions
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import AUTO, ENGINES, EXTRAS, ModelSource, engine_names, find_model
 from halo_forge.models.token_limit import ANSWER_TOKENS
-from halo_forge.runs.agent import program_solver
-from halo_forge.runs.judging import Judging
-from halo_forge.runs.solvers import choose_solver
+from halo_forge.models.weights.directories import resolve, short_name
+from halo_forge.runs.from_model.agent import program_solver
+from halo_forge.runs.from_model.solvers import choose_solver
+from halo_forge.runs.session.judging import Judging
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import Solver
 from halo_forge.solvers.conversation import BASH
@@ -30,10 +30,10 @@ from halo_forge.solvers.program.check import check_program
 from halo_forge.solvers.program.launch import Launcher
 from halo_forge.solvers.program.solver import ProgramSolver
 from halo_forge.tasks.shell import AgentWorkspaces
-from halo_forge.training.conversations import shows_tools
-from halo_forge.training.gguf_export import Exporter
-from halo_forge.training.plan import Plan
-from halo_forge.training.resume import StoredDefaults
+from halo_forge.training.examples.conversations import shows_tools
+from halo_forge.training.raft.gguf_export import Exporter
+from halo_forge.training.raft.plan import Plan
+from halo_forge.training.raft.resume import StoredDefaults
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.types.events import ignore

@@ -24,40 +24,40 @@ from halo_forge.errors import (
     pluralise,
     quote_path,
 )
-from halo_forge.models.cards import card_count
-from halo_forge.models.dequantize import dequantize_gguf, unpacked_path
-from halo_forge.models.directories import resolve
+from halo_forge.models.gguf_export.dequantize import dequantize_gguf, unpacked_path
 from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.hub import fetch
+from halo_forge.models.hardware.cards import card_count
 from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.models.weights.directories import resolve
+from halo_forge.models.weights.hub import fetch
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
-from halo_forge.problems.fingerprints import Fingerprint
-from halo_forge.problems.gaps import reject_infilling_problems
-from halo_forge.problems.shown_tests import shown_tests_warning
-from halo_forge.report.raft_text import FEW_TEST_PROBLEMS
+from halo_forge.problems.checks.fingerprints import Fingerprint
+from halo_forge.problems.checks.shown_tests import shown_tests_warning
+from halo_forge.problems.own_files.gaps import reject_infilling_problems
+from halo_forge.report.content.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
-from halo_forge.runs.earlier_versions import hashes_with_other_function
-from halo_forge.runs.failing_references import checking_references
-from halo_forge.runs.inputs import download_model, read_ids, refuse_untrainable
-from halo_forge.runs.judging import in_language_of, open_judging
-from halo_forge.runs.learned import learned_by
-from halo_forge.runs.opening_notes import kept_revision_note
-from halo_forge.runs.outputs import check_writable, page_output, path_of, safe_name
-from halo_forge.runs.publish import track
+from halo_forge.runs.from_model.learned import learned_by
+from halo_forge.runs.from_model.opening_notes import kept_revision_note
+from halo_forge.runs.resuming.earlier_versions import hashes_with_other_function
+from halo_forge.runs.session.failing_references import checking_references
+from halo_forge.runs.session.inputs import download_model, read_ids, refuse_untrainable
+from halo_forge.runs.session.judging import in_language_of, open_judging
+from halo_forge.runs.session.outputs import check_writable, page_output, path_of, safe_name
+from halo_forge.runs.session.publish import track
 from halo_forge.store import RunFiles
 from halo_forge.store.files import is_special_file
 from halo_forge.store.ownership import check_movable, declare
-from halo_forge.training import defaults
-from halo_forge.training.continuations import failing
 from halo_forge.training.done_marker import refuse_if_locked
 from halo_forge.training.enums import Control, Keep, KeepMerged, References
-from halo_forge.training.examples import load_tokenizer
-from halo_forge.training.forgeable import without_forgeable
-from halo_forge.training.gguf_export import Exporter, gguf_file
+from halo_forge.training.examples.continuations import failing
+from halo_forge.training.examples.forgeable import without_forgeable
+from halo_forge.training.examples.references import JudgedReferences, passing_references
+from halo_forge.training.examples.select import SelectionRules, TrainingCandidate, samples_to_show_solved
+from halo_forge.training.examples.tokenized import load_tokenizer
 from halo_forge.training.held_out import (
     FIRST_DEMO_TRAINING_SET,
     TRAINING_SETS,
@@ -67,10 +67,8 @@ from halo_forge.training.held_out import (
     without_faults,
     without_own_tests,
 )
-from halo_forge.training.machine_plan import refuse_before_download
-from halo_forge.training.outputs import raft_outputs
-from halo_forge.training.phases import PhaseRunner, SamplingProcess, Trainer, check_installed, missing_packages
-from halo_forge.training.plan import FOR_OTHER_LANGUAGE, RULES_REVISION, Plan, RunPaths, Sampling, TestSet
+from halo_forge.training.machine.machine_plan import refuse_before_download
+from halo_forge.training.raft import defaults
 from halo_forge.training.raft.agent import (
     as_gguf,
     check_agent_program,
@@ -78,15 +76,17 @@ from halo_forge.training.raft.agent import (
     student_sampling,
     with_default_agent,
 )
+from halo_forge.training.raft.gguf_export import Exporter, gguf_file
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
+from halo_forge.training.raft.outputs import raft_outputs
 from halo_forge.training.raft.page import write_raft_page
+from halo_forge.training.raft.phases import PhaseRunner, SamplingProcess, Trainer, check_installed, missing_packages
+from halo_forge.training.raft.plan import FOR_OTHER_LANGUAGE, RULES_REVISION, Plan, RunPaths, Sampling, TestSet
 from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight
+from halo_forge.training.raft.resume import StoredDefaults, check_resumable, claim, close_session, stored_defaults
 from halo_forge.training.raft.work import gpu_engine
-from halo_forge.training.references import JudgedReferences, passing_references
 from halo_forge.training.result import TrainingResult
-from halo_forge.training.resume import StoredDefaults, check_resumable, claim, close_session, stored_defaults
-from halo_forge.training.select import SelectionRules, TrainingCandidate, samples_to_show_solved
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, split
 from halo_forge.types import JSONObject, Problem, TestStyle

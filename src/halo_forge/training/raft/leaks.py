@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from itertools import chain, product
 
 from halo_forge.errors import ProblemFileError, quote
-from halo_forge.problems.fingerprints import is_commit
+from halo_forge.problems.checks.fingerprints import is_commit
 from halo_forge.training.split import Split
 from halo_forge.types import Problem
 from halo_forge.types.project import Project

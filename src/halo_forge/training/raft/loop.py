@@ -23,38 +23,22 @@ from typing import Literal
 from halo_forge._util.counting import counted
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import SampleFileError, TemplateRefused, TrainingError, pluralise
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.problems.fingerprints import Fingerprint
-from halo_forge.problems.shown_tests import copies_shown_tests
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
+from halo_forge.problems.checks.fingerprints import Fingerprint
+from halo_forge.problems.checks.shown_tests import copies_shown_tests
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
-from halo_forge.runs.inputs import id_file
+from halo_forge.runs.session.inputs import id_file
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import started_run
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
 from halo_forge.store.record import RunRecord
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker
-from halo_forge.training.continuations import as_continuation
-from halo_forge.training.conversations import Encoded, Remark, Unlearnable, remark_lines
 from halo_forge.training.enums import KeepMerged, References
-from halo_forge.training.episodes import encode_episode
-from halo_forge.training.examples import (
-    Example,
-    context_length,
-    from_teacher,
-    read_examples,
-    split_thinking,
-    to_example,
-    write_examples,
-)
-from halo_forge.training.further_tests import further_tests
-from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
-from halo_forge.training.merged import drop_merged_weights
-from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
-from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
-from halo_forge.training.raft.advice import higher_limit_advice, mostly_cut, report_kept, why_nothing_was_kept
-from halo_forge.training.rounds import Rounds, usable_program
-from halo_forge.training.select import (
+from halo_forge.training.examples.continuations import as_continuation
+from halo_forge.training.examples.conversations import Encoded, Remark, Unlearnable, remark_lines
+from halo_forge.training.examples.episodes import encode_episode
+from halo_forge.training.examples.select import (
     SelectionRules,
     TrainingCandidate,
     TrainingSelection,
@@ -64,7 +48,23 @@ from halo_forge.training.select import (
     solved_problems,
     with_references,
 )
-from halo_forge.training.summary import all_tries, measurements, record_groups, summary
+from halo_forge.training.examples.tokenized import (
+    Example,
+    context_length,
+    from_teacher,
+    read_examples,
+    split_thinking,
+    to_example,
+    write_examples,
+)
+from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings
+from halo_forge.training.raft.advice import higher_limit_advice, mostly_cut, report_kept, why_nothing_was_kept
+from halo_forge.training.raft.further_tests import further_tests
+from halo_forge.training.raft.merged import drop_merged_weights
+from halo_forge.training.raft.phases import PhaseRunner, Trainer, is_complete
+from halo_forge.training.raft.plan import ONE_TRY, CyclePaths, Plan, RunPaths
+from halo_forge.training.raft.rounds import Rounds, usable_program
+from halo_forge.training.raft.summary import all_tries, measurements, record_groups, summary
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample
 from halo_forge.types.events import Note, Phase
 from halo_forge.version import __version__

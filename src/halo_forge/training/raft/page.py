@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from halo_forge.report.raft_text import summary_errors
+from halo_forge.report.content.raft_text import summary_errors
 from halo_forge.results.raft_run import read_run
-from halo_forge.runs.outputs import write_file
+from halo_forge.runs.session.outputs import write_file
 from halo_forge.types import JSONObject
 
 

@@ -11,51 +11,51 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import ModelError, UserError
-from halo_forge.models import gguf
-from halo_forge.models.description import ModelDescription
+from halo_forge.models.hardware.sizing import this_machine
 from halo_forge.models.keeping import Lengths
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, ModelSource, as_model_name, find_model, open_engine
-from halo_forge.models.sizing import this_machine
+from halo_forge.models.weights import gguf
+from halo_forge.models.weights.description import ModelDescription
 from halo_forge.problems import ProblemSet
 from halo_forge.results.raft_run import BASELINE, FINAL, SHAM
-from halo_forge.runs.costs import require_prices
 from halo_forge.runs.dry_run import with_downloads, with_unjudgeable_warning
-from halo_forge.runs.episode_estimates import with_typical_usage
-from halo_forge.runs.episodes import plan_episodes
-from halo_forge.runs.inputs import MIN_ANSWER_TOKENS
-from halo_forge.runs.planning import Workload, engine_request
-from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.runs.estimates.episode_estimates import with_typical_usage
+from halo_forge.runs.estimates.planning import Workload, engine_request
+from halo_forge.runs.estimates.precision import half_width, smallest_difference
+from halo_forge.runs.from_model.episodes import plan_episodes
+from halo_forge.runs.session.costs import require_prices
+from halo_forge.runs.session.inputs import MIN_ANSWER_TOKENS
 from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.resume import StoredProgress, peek
-from halo_forge.training import defaults
 from halo_forge.training.done_marker import is_complete
 from halo_forge.training.enums import KeepMerged
-from halo_forge.training.estimates import Work, described, estimate, first_estimate, unknown_note
-from halo_forge.training.examples import load_tokenizer
-from halo_forge.training.further_tests import further_tests, why_not_greedy
-from halo_forge.training.gguf_export import Exporter, gguf_file
+from halo_forge.training.examples.thinking_notes import teacher_notes
+from halo_forge.training.examples.tokenized import load_tokenizer
 from halo_forge.training.job import TrainFigures
-from halo_forge.training.machine_plan import plan_machine
-from halo_forge.training.memory import describe_base
-from halo_forge.training.merged import has_merged_weights
-from halo_forge.training.phases import Trainer
-from halo_forge.training.phases import is_complete as is_phase_complete
-from halo_forge.training.plan import ONE_TRY, CyclePaths, Plan, RunPaths
+from halo_forge.training.machine.estimates import Work, described, estimate, first_estimate, unknown_note
+from halo_forge.training.machine.machine_plan import plan_machine
+from halo_forge.training.machine.memory import describe_base
+from halo_forge.training.machine.resources import DiskNeeds, model_bytes
+from halo_forge.training.raft import defaults
 from halo_forge.training.raft.agent import check_tool_calling, solver_of, student_sampling
+from halo_forge.training.raft.further_tests import further_tests, why_not_greedy
+from halo_forge.training.raft.gguf_export import Exporter, gguf_file
 from halo_forge.training.raft.loop import is_drawn
+from halo_forge.training.raft.merged import has_merged_weights
+from halo_forge.training.raft.phases import Trainer
+from halo_forge.training.raft.phases import is_complete as is_phase_complete
+from halo_forge.training.raft.plan import ONE_TRY, CyclePaths, Plan, RunPaths
+from halo_forge.training.raft.resume import trained_cycles, with_outdated_samples
+from halo_forge.training.raft.trial import check_enough_steps, try_training
 from halo_forge.training.raft.work import TEACHER_PHASE, expected_work, long_example, planned_training
-from halo_forge.training.resources import DiskNeeds, model_bytes
-from halo_forge.training.resume import trained_cycles, with_outdated_samples
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.training.teacher import Teacher, asked_with, for_teacher, teacher_errors
-from halo_forge.training.thinking_notes import teacher_notes
-from halo_forge.training.trial import check_enough_steps, try_training
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, PlannedTraining, Precision, RunPlan, TrainingPlan

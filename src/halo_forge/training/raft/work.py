@@ -12,19 +12,19 @@ from statistics import fmean
 
 from halo_forge._util.counting import counted
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.layout import EngineChoice
-from halo_forge.models.prompting import max_sequence_length
+from halo_forge.models.hardware.layout import EngineChoice
+from halo_forge.models.prompts.prompting import max_sequence_length
 from halo_forge.models.registry import AUTO, TORCH_ENGINES, missing_packages_for
 from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
-from halo_forge.runs.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, estimated_tokens
+from halo_forge.runs.estimates.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, estimated_tokens
 from halo_forge.runs.spec import RunSettings
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.training.enums import References
-from halo_forge.training.estimates import Work
-from halo_forge.training.plan import Plan
+from halo_forge.training.machine.estimates import Work
+from halo_forge.training.machine.resources import DiskNeeds
 from halo_forge.training.raft.agent import student_sampling
-from halo_forge.training.resources import DiskNeeds
-from halo_forge.training.trial import most_examples
+from halo_forge.training.raft.plan import Plan
+from halo_forge.training.raft.trial import most_examples
 from halo_forge.types import Problem
 from halo_forge.types.plan import DryRun, Expected, PlannedTraining
 from halo_forge.verifiers import feedback

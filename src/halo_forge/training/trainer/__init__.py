@@ -1,1 +1,1 @@
-"""The training process. `halo_forge.training.phases` starts it."""
+"""The training process. `halo_forge.training.raft.phases` starts it."""

@@ -10,8 +10,8 @@ from typing import Any
 import peft
 import torch
 
-from halo_forge.training.memory import EAGER_SCORE_BYTES, USABLE_MEMORY_SHARE, loss_bytes
-from halo_forge.training.resources import OPTIMISER_COPIES
+from halo_forge.training.machine.memory import EAGER_SCORE_BYTES, USABLE_MEMORY_SHARE, loss_bytes
+from halo_forge.training.machine.resources import OPTIMISER_COPIES
 
 _MEASURED_TOKENS = 64  # linear attention works on chunks of this length
 

@@ -16,7 +16,7 @@ import peft
 import torch
 
 from halo_forge.errors import TrainingError
-from halo_forge.training.examples import Example
+from halo_forge.training.examples.tokenized import Example
 
 _EXAMPLES, _POSITIONS = 4, 48  # examples to check, and tokens at the end of each, which may reach into the prompt
 _LAYER_INPUTS, _LAYER_ERROR = 8, 1e-3  # random inputs for a layer, and the relative error allowed (float32 has 1e-6)

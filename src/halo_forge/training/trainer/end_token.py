@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from halo_forge.errors import TrainingError
-from halo_forge.models.prompt_style import MAX_UNTRAINED_DISTANCE
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.prompts.prompt_style import MAX_UNTRAINED_DISTANCE
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 
 _INSEPARABLE_WITHIN = 0.02  # a relative distance like `MAX_UNTRAINED_DISTANCE`, but small enough to refuse training
 

@@ -13,8 +13,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from halo_forge._util.child import python_module
-from halo_forge.models.cards import worker_environment
+from halo_forge._util.processes.child import python_module
+from halo_forge.models.hardware.cards import worker_environment
 from halo_forge.sandbox.zygote import syscalls
 from halo_forge.training.job import Job
 

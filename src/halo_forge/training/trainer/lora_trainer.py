@@ -25,9 +25,8 @@ import trl
 
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.directories import resolve
-from halo_forge.models.gpu_advice import torch_on_cpu_warning
-from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.hardware.gpu_advice import torch_on_cpu_warning
+from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers import adapters
 from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.load import (
@@ -40,10 +39,11 @@ from halo_forge.models.transformers.load import (
     usable_memory,
 )
 from halo_forge.models.transformers.save import save_model
+from halo_forge.models.weights.directories import resolve
 from halo_forge.sandbox import cgroups
 from halo_forge.training.checkpoints import Checkpoint, Checkpoints, interval
 from halo_forge.training.enums import Layers
-from halo_forge.training.examples import read_examples
+from halo_forge.training.examples.tokenized import read_examples
 from halo_forge.training.job import (
     ADAPTER,
     FINAL_MODEL,
@@ -59,7 +59,7 @@ from halo_forge.training.job import (
     memory_advice,
     why_none_fits,
 )
-from halo_forge.training.memory import MERGING_MEMORY, Device, TrainingMemory
+from halo_forge.training.machine.memory import MERGING_MEMORY, Device, TrainingMemory
 from halo_forge.training.micro_batches import Attempt, left_out_warning, may_leave_out, peak_tokens
 from halo_forge.training.trainer import checks
 from halo_forge.training.trainer.activations import needs_checkpointing

@@ -15,8 +15,8 @@ import torch
 import trl
 from transformers.trainer_pt_utils import get_length_grouped_indices
 
+from halo_forge.training.machine.resources import OPTIMISER_COPIES
 from halo_forge.training.micro_batches import micro_batches
-from halo_forge.training.resources import OPTIMISER_COPIES
 from halo_forge.training.trainer.ranks import Ranks
 
 _MEANS = ("entropy", "mean_token_accuracy")  # TRL's metrics that have a value for each micro-batch

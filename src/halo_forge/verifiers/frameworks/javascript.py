@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 from functools import partial
 
-from halo_forge._util.lru import LruCache
+from halo_forge._util.caching.lru import LruCache
 from halo_forge._util.scripts import source_file
 from halo_forge.answers.lexer import JAVASCRIPT as LEXER
 from halo_forge.types import Language

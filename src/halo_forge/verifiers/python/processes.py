@@ -13,8 +13,8 @@ import re
 from importlib import import_module
 
 from halo_forge._util import python_syntax
-from halo_forge._util.facts import remembered
-from halo_forge._util.lru import LruCache
+from halo_forge._util.caching.facts import remembered
+from halo_forge._util.caching.lru import LruCache
 from halo_forge.types import Language, Problem, SampleForm
 from halo_forge.types.calls import OWN_SUITE_START
 from halo_forge.verifiers.inside.names import free_names, stubs

@@ -10,7 +10,7 @@ import re
 import warnings
 
 from halo_forge._util import python_syntax
-from halo_forge._util.lru import LruCache
+from halo_forge._util.caching.lru import LruCache
 from halo_forge.types import Framework, JSONObject, Verdict
 from halo_forge.types.verdict import ErrorCause
 from halo_forge.verifiers.inside.lending import TESTS_MODULE

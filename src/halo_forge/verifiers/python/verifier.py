@@ -19,7 +19,7 @@ from dataclasses import replace
 from functools import partial
 from importlib.metadata import PackageNotFoundError, version
 
-from halo_forge._util.lru import LruCache
+from halo_forge._util.caching.lru import LruCache
 from halo_forge.answers.extract import Refusal, extract_program
 from halo_forge.answers.extract.examples import without_examples
 from halo_forge.errors import JudgeError, ToolchainError, UnusableTests, last_line

@@ -17,7 +17,7 @@ import threading
 from collections.abc import Iterable
 from dataclasses import replace
 
-from halo_forge._util.closing import on_failure
+from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.scripts import shell_script
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError, stop_if_cancelled

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field, replace
 from importlib import import_module, resources
 from pathlib import Path
 
-from halo_forge._util.cache import cached_directory, evict
+from halo_forge._util.caching.cache import cached_directory, evict
 from halo_forge._util.image_parts import parts_with, require_parts
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits

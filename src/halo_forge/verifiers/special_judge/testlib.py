@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from halo_forge._util.download import DownloadError, cached_download
+from halo_forge._util.caching.download import DownloadError, cached_download
 from halo_forge.errors import ToolchainError, os_errors, quote_path
 
 NAME = "testlib.h"

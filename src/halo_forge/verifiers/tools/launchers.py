@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from halo_forge._util.cache import cache_path, hold
+from halo_forge._util.caching.cache import cache_path, hold
 from halo_forge.errors import JudgeError, os_errors
 from halo_forge.verifiers.tools.observing import Launch
 

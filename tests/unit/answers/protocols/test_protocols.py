@@ -15,8 +15,8 @@ from halo_forge.answers.protocols import PROTOCOLS, find_protocol
 from halo_forge.answers.protocols.sanitize import sanitize
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
-from halo_forge.models.prompting import style_of
-from halo_forge.models.remote.address import parse_address
+from halo_forge.models.prompts.prompting import style_of
+from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.solvers.prompts import completion_text, stop_sequences

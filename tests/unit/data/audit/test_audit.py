@@ -18,11 +18,11 @@ from halo_forge.data.audit.mutants import mutants
 from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
 from halo_forge.data.audit.run import AuditFiles, audit_set
 from halo_forge.data.audit.several_answers import why_needs_checker
+from halo_forge.data.audit.submissions import SubmissionJudge
 from halo_forge.errors import Cancelled, UserError
 from halo_forge.problems import load_problems
-from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.session.judging import Judging, open_judging
 from halo_forge.runs.spec import JudgingSettings
-from halo_forge.runs.submissions import SubmissionJudge
 from halo_forge.types import Case, Language, Outcome, Problem, SampleForm, Submission, Verdict
 from halo_forge.types.events import Counted, Event
 

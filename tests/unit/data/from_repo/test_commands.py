@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from halo_forge.data.from_repo.commits.builds import cmake_build, missing_build_requirements
-from halo_forge.data.from_repo.commits.scripts import builds_for, packages_in
+from halo_forge.data.from_repo.commits.runners.builds import cmake_build, missing_build_requirements
+from halo_forge.data.from_repo.commits.runners.scripts import builds_for, packages_in
 from halo_forge.types.project import Tree
 
 

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from halo_forge.data.from_repo.commits import describing
 from halo_forge.data.from_repo.commits.change import Change
+from halo_forge.data.from_repo.commits.fairness import describing
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.models.messages import Reply, Request
 from halo_forge.models.registry import find_model

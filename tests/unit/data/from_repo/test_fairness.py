@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.data.from_repo.commits.change import Change, Edit
+from halo_forge.data.from_repo.commits.fairness.mocks import mocking_tests
 from halo_forge.data.from_repo.commits.messages import commit_description
-from halo_forge.data.from_repo.commits.mocks import mocking_tests
 from halo_forge.types.project import Roles, Tree
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.data.from_repo.commits.change import Change
-from halo_forge.data.from_repo.commits.definitions import definitions
-from halo_forge.data.from_repo.commits.disclosure import Disclosure, disclosure_for
+from halo_forge.data.from_repo.commits.fairness.definitions import definitions
+from halo_forge.data.from_repo.commits.fairness.disclosure import Disclosure, disclosure_for
 from halo_forge.data.from_repo.commits.messages import (
     commit_description,
     is_chore,

@@ -8,11 +8,11 @@ import pytest
 
 from halo_forge.data.from_repo.commits.candidates import is_split
 from halo_forge.data.from_repo.commits.change import Change, Edit, is_test
+from halo_forge.data.from_repo.commits.fairness.values import with_other_numbers
 from halo_forge.data.from_repo.commits.log import Log
 from halo_forge.data.from_repo.commits.messages import says_too_little
 from halo_forge.data.from_repo.commits.nearby import nearby_test_files
 from halo_forge.data.from_repo.commits.roles import is_generated
-from halo_forge.data.from_repo.commits.values import with_other_numbers
 from halo_forge.tasks.dependencies.python.declared import python_requirements
 from halo_forge.types.project import Roles, Tree
 from support.histories import commit, git

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from halo_forge.judge.hosts import capacity
-from halo_forge.report.plan_text import format_episodes
-from halo_forge.runs.episodes import plan_episodes
+from halo_forge.report.content.plan_text import format_episodes
+from halo_forge.runs.from_model.episodes import plan_episodes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.types.episode import AgentFormat

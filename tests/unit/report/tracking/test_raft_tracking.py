@@ -13,7 +13,7 @@ import pytest
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results.raft_run import read_run
-from halo_forge.runs import publish
+from halo_forge.runs.session import publish
 from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Event, Note

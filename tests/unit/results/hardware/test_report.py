@@ -12,7 +12,7 @@ import pytest
 from rich.console import Console
 
 from halo_forge.problems.base import ProblemSet
-from halo_forge.report.terminal import render
+from halo_forge.report.terminal.result import render
 from halo_forge.results.hardware.sampler import Collector
 from halo_forge.results.hardware.session import DeviceKind, Reading, Session
 from halo_forge.results.schema import Result

@@ -16,9 +16,9 @@ from halo_forge.results.hardware import sampler
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.sampler import Collector, find_devices, measure
 from halo_forge.results.hardware.session import Reading, Session, encode_session
-from halo_forge.runs.judging import read_hardware_sessions
+from halo_forge.runs.session.judging import read_hardware_sessions
 from halo_forge.store import PhaseSpans, RunStore, Times
-from halo_forge.training.summary import measured_training
+from halo_forge.training.raft.summary import measured_training
 from halo_forge.types import Sample
 from support.measuring import listed, looked_at, quiet_host
 

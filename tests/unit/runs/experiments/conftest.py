@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from halo_forge.experiments import check
 from halo_forge.runs import child
-from halo_forge.runs.experiments import check
 from halo_forge.types.events import Listener
 
 

@@ -16,17 +16,17 @@ from halo_forge.cli.commands.benchmark import CheckpointsOptions
 from halo_forge.cli.handlers.suite import measure_folder
 from halo_forge.comparison import compare
 from halo_forge.errors import Cancelled, ModelError, UserError
-from halo_forge.models.base import ModelInfo
-from halo_forge.results import load_results
-from halo_forge.results.schema import Result
-from halo_forge.runs.experiments.checkpoints import (
+from halo_forge.experiments.checkpoints import (
     _by_step,
     _of_deleted_checkpoints,
     as_suite,
     measure_curve,
     plan_curve,
 )
-from halo_forge.runs.experiments.suite_file import Suite, read_suite
+from halo_forge.experiments.suite_file import Suite, read_suite
+from halo_forge.models.base import ModelInfo
+from halo_forge.results import load_results
+from halo_forge.results.schema import Result
 from halo_forge.types.events import Event, Listener, Note, Planned, Progress
 from support.comparing import RUN, write_result
 from support.running import Events, FakeEngine, write_problems

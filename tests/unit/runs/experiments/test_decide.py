@@ -17,30 +17,30 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from halo_forge._util.remote import to_picklable_error
+from halo_forge._util.processes.remote import to_picklable_error
 from halo_forge.comparison import margin
 from halo_forge.comparison.checks import obstacles, remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, TooFewProblems, UserError
+from halo_forge.experiments.contenders import StoredResult, earlier_runs
+from halo_forge.experiments.decide import _max_samples, _prepare, check_size, decide, plan_decision
+from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.base import capabilities
+from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.engine import OpenAIEngine
-from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.problems import load_problems
-from halo_forge.report.decision_text import to_markdown
-from halo_forge.report.terminal import render
+from halo_forge.report.terminal.decision import to_markdown
+from halo_forge.report.terminal.result import render
 from halo_forge.results import load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.tries import AfterTries
-from halo_forge.runs import inputs
-from halo_forge.runs.experiments.contenders import StoredResult, earlier_runs
-from halo_forge.runs.experiments.decide import _max_samples, _prepare, check_size, decide, plan_decision
-from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.runs.estimates.precision import half_width, smallest_difference
+from halo_forge.runs.session import inputs
 from halo_forge.store.files import store_errors
 from halo_forge.store.order import position
 from halo_forge.store.steps import StepLog
-from halo_forge.training.summary import record_groups
+from halo_forge.training.raft.summary import record_groups
 from halo_forge.types.episode import Step
 from halo_forge.types.events import Event, Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
@@ -659,7 +659,7 @@ def test_all_looks_have_the_token_limit_of_the_whole_set(monkeypatch: pytest.Mon
     solutions = dict.fromkeys(IDS, "ok") | {last: "ok\ntrue"}
     write_lines("p.jsonl", (problem(name, prompt="echo ", suffix="\n", solution=solutions[name]) for name in IDS))
     looks = (Look(7, 1, 0.001), Look(8, 1, 0.04))
-    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: looks)
+    monkeypatch.setattr("halo_forge.experiments.decide.plan_looks", lambda *_: looks)
     decided(BAD, SAME, fim_template="qwen", output="d")
     assert read_json("d/bad.json")["total"] == 8
     assert read_json("d/bad.json")["run"]["sampling"]["max_tokens"] == 512
@@ -755,7 +755,7 @@ def test_a_problem_of_a_later_look_may_have_changed_since_an_earlier_run(
     run(model=BAD, samples=1, output=None)
     write_lines("p.jsonl", (problem(name, **change if name == last else {}) for name in IDS))
     looks = (Look(7, 1, 0.001), Look(8, 1, 0.04))
-    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: looks)
+    monkeypatch.setattr("halo_forge.experiments.decide.plan_looks", lambda *_: looks)
     decision, events = decided(BAD, SAME)
     assert decision.baseline.total == 8
     assert ("note: the samples of results/bad-p.json are used" in events.notes) is ("cases" in change)
@@ -904,7 +904,7 @@ def test_a_decision_can_be_repeated_if_it_copied_verdicts_of_changed_tests_that_
     change = {"cases": [{"expected_output": "other"}]}
     write_lines("p.jsonl", (problem(name, **change if name == last else {}) for name in IDS))
     looks = (Look(7, 1, 0.025), Look(8, 1, 0.025))
-    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: looks)
+    monkeypatch.setattr("halo_forge.experiments.decide.plan_looks", lambda *_: looks)
     first, events = decided(BAD, GOOD)
     assert "note: the samples of results/bad-p.json are used" in events.notes
     assert first.baseline.total == decided(BAD, GOOD)[0].baseline.total == 7
@@ -932,7 +932,7 @@ def test_copied_verdicts_of_an_old_judge_are_replaced_before_a_look_needs_them(m
     run(model=BAD, samples=1, output=None, only="ids.txt")
     earlier = "results/bad-p.samples.jsonl"
     write_lines(earlier, [line | {"judge_revision": 1} for line in read_lines(earlier)])
-    monkeypatch.setattr("halo_forge.runs.experiments.decide.plan_looks", lambda *_: (Look(7, 1, 0.05),))
+    monkeypatch.setattr("halo_forge.experiments.decide.plan_looks", lambda *_: (Look(7, 1, 0.05),))
     decided(BAD, SAME, output="out")
     assert {line["judge_revision"] for line in read_lines("out/bad.samples.jsonl")} == {JUDGE_REVISION}
 

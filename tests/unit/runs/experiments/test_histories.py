@@ -32,7 +32,9 @@ def test_the_histories_of_todays_seeds_hold_too(number: int) -> None:
     assert play(seed=datetime.date.today().toordinal() * 100 + number)
 
 
-@pytest.mark.parametrize(("digest", "seed"), [("model_request.prompt_digest", 1), ("identity.verdict_digest", 54)])
+@pytest.mark.parametrize(
+    ("digest", "seed"), [("from_model.model_request.prompt_digest", 1), ("resuming.identity.verdict_digest", 54)]
+)
 def test_a_history_notices_a_missing_digest(digest: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(f"halo_forge.runs.{digest}", lambda *_, **__: "")
     with pytest.raises(AssertionError, match="an empty folder gives another result"):

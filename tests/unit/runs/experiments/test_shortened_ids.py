@@ -12,14 +12,14 @@ import pytest
 
 from halo_forge.comparison import tabulate
 from halo_forge.errors import UserError
+from halo_forge.experiments.decide import decide
+from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.report.html import evidences_of, to_html, to_served_html
 from halo_forge.results import evidence_of, load_results
-from halo_forge.results.inspecting import samples_of
-from halo_forge.runs.experiments.decide import decide
-from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.training import summary
+from halo_forge.results.reading.inspecting import samples_of
 from halo_forge.training.exporting.sources import load_sources
 from halo_forge.training.exporting.spec import ExportSpec
+from halo_forge.training.raft import summary
 from support.running import NO_CODE, RIGHT, Events, read_json, run, write_answers, write_problems
 
 SHORT = [f"~/{letter}" for letter in "abcdefgh"]

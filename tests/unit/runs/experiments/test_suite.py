@@ -12,12 +12,13 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled, HaloForgeError, SuiteFailed
-from halo_forge.models import fim
-from halo_forge.runs import fields, publish
-from halo_forge.runs.experiments.check import CheckRequest, _file_states, check, check_in_child
-from halo_forge.runs.experiments.suite import SuiteResult, plan_suite, run_suite
-from halo_forge.runs.experiments.suite_file import Suite, read_suite
-from halo_forge.runs.precision import smallest_difference
+from halo_forge.experiments.check import CheckRequest, _file_states, check, check_in_child
+from halo_forge.experiments.suite import SuiteResult, plan_suite, run_suite
+from halo_forge.experiments.suite_file import Suite, read_suite
+from halo_forge.models.prompts import fim
+from halo_forge.runs import fields
+from halo_forge.runs.estimates.precision import smallest_difference
+from halo_forge.runs.session import publish
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.files import lock, unlock
 from halo_forge.types.events import Finished, Planned, Progress, Waiting, ignore

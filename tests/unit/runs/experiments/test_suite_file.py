@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import UserError
-from halo_forge.runs.experiments.suite_file import Suite, read_settings, read_suite
+from halo_forge.experiments.suite_file import Suite, read_settings, read_suite
 from support.running import Events
 
 BOTH = 'models = ["a.gguf", "b.gguf"]\nbenchmarks = ["demo"]\n'

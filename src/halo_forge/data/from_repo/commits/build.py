@@ -15,16 +15,16 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.data.from_repo.commits.candidates import find_candidates
-from halo_forge.data.from_repo.commits.describing import Describer, destination_note
-from halo_forge.data.from_repo.commits.in_container import with_newest_packages
-from halo_forge.data.from_repo.commits.installing import Installer
+from halo_forge.data.from_repo.commits.fairness.describing import Describer, destination_note
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.maker import Draft, ScreenedCommit, TaskMaker, id_of
-from halo_forge.data.from_repo.commits.missing_requirements import may_need_other_packages, package_note
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.rechecking import installed_versions, recheck_tasks, reinstall_packages
-from halo_forge.data.from_repo.commits.recognition import RecognisedRunners, not_run_note, recognise
-from halo_forge.data.from_repo.commits.runner_choice import RunnerChooser
+from halo_forge.data.from_repo.commits.runners.in_container import with_newest_packages
+from halo_forge.data.from_repo.commits.runners.installing import Installer
+from halo_forge.data.from_repo.commits.runners.missing_requirements import may_need_other_packages, package_note
+from halo_forge.data.from_repo.commits.runners.recognition import RecognisedRunners, not_run_note, recognise
+from halo_forge.data.from_repo.commits.runners.runner_choice import RunnerChooser
 from halo_forge.data.from_repo.commits.trees import TreeReader
 from halo_forge.data.from_repo.folder import LastCheck, Manifest, SetFolder
 from halo_forge.data.from_repo.request import SetRequest

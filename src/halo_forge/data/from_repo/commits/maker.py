@@ -14,23 +14,23 @@ from halo_forge.answers.extract import Refusal
 from halo_forge.data.from_repo.commits import messages
 from halo_forge.data.from_repo.commits.candidates import is_split
 from halo_forge.data.from_repo.commits.change import Change, Edit, is_documentation, language_of, text_of
-from halo_forge.data.from_repo.commits.describing import Describer, can_be_described
-from halo_forge.data.from_repo.commits.disclosure import disclosure_for, with_visible_tests
+from halo_forge.data.from_repo.commits.fairness.describing import Describer, can_be_described
+from halo_forge.data.from_repo.commits.fairness.disclosure import disclosure_for, with_visible_tests
+from halo_forge.data.from_repo.commits.fairness.mocks import mocking_tests
 from halo_forge.data.from_repo.commits.head_run import WorkingRunner
-from halo_forge.data.from_repo.commits.installing import Installer
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
-from halo_forge.data.from_repo.commits.missing_requirements import (
+from halo_forge.data.from_repo.commits.nearby import nearby_test_files
+from halo_forge.data.from_repo.commits.reworking import reworking_commits
+from halo_forge.data.from_repo.commits.roles import is_generated, roles_of
+from halo_forge.data.from_repo.commits.runners.installing import Installer
+from halo_forge.data.from_repo.commits.runners.missing_requirements import (
     lacks_a_package,
     may_need_other_packages,
     with_changed_package,
 )
-from halo_forge.data.from_repo.commits.mocks import mocking_tests
-from halo_forge.data.from_repo.commits.nearby import nearby_test_files
-from halo_forge.data.from_repo.commits.reworking import reworking_commits
-from halo_forge.data.from_repo.commits.roles import is_generated, roles_of
-from halo_forge.data.from_repo.commits.runner_choice import RunnerChooser
+from halo_forge.data.from_repo.commits.runners.runner_choice import RunnerChooser
+from halo_forge.data.from_repo.commits.runners.suites import CommandSet
 from halo_forge.data.from_repo.commits.screening import CommitScreening, TaskTests
-from halo_forge.data.from_repo.commits.suites import CommandSet
 from halo_forge.data.from_repo.commits.trees import CommitFiles, TreeReader
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason

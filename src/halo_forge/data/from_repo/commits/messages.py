@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator, Sequence
 
 from halo_forge.data.from_repo.commits.change import Change, Edit, language_of, text_of
-from halo_forge.data.from_repo.commits.definitions import WORD
-from halo_forge.data.from_repo.commits.quoting import QuoteFinder
+from halo_forge.data.from_repo.commits.fairness.definitions import WORD
+from halo_forge.data.from_repo.commits.fairness.quoting import QuoteFinder
 from halo_forge.problems.projects.commits import differing_paths
 from halo_forge.types.project import Tree, is_test_file
 

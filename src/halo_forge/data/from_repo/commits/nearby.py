@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 
 from halo_forge.data.from_repo.commits.change import Change, Edit
-from halo_forge.data.from_repo.commits.definitions import WORD
+from halo_forge.data.from_repo.commits.fairness.definitions import WORD
 from halo_forge.tasks.project.own_tests import split_tests
 from halo_forge.types.project import Tree
 

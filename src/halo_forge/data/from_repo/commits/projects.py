@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.data.from_repo.commits.change import language_of
-from halo_forge.data.from_repo.commits.incremental import IncrementalVerifier
-from halo_forge.data.from_repo.commits.suites import CommandSet, Suites
+from halo_forge.data.from_repo.commits.runners.incremental import IncrementalVerifier
+from halo_forge.data.from_repo.commits.runners.suites import CommandSet, Suites
 from halo_forge.data.from_repo.files import import_roots
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.errors import ToolchainError, UserError, stop_if_cancelled

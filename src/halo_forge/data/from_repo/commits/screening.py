@@ -13,11 +13,11 @@ from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
 from halo_forge.data.from_repo.commits.change import Change, is_source, language_of
-from halo_forge.data.from_repo.commits.disclosure import Disclosure
+from halo_forge.data.from_repo.commits.fairness.disclosure import Disclosure
 from halo_forge.data.from_repo.commits.head_run import WorkingRunner
 from halo_forge.data.from_repo.commits.roles import is_build_file
-from halo_forge.data.from_repo.commits.runners import changed_tests
-from halo_forge.data.from_repo.commits.suites import BUILD_STEP, CommandSet
+from halo_forge.data.from_repo.commits.runners.known import changed_tests
+from halo_forge.data.from_repo.commits.runners.suites import BUILD_STEP, CommandSet
 from halo_forge.data.from_repo.commits.trials import RepeatedRun, best_run, run_repeated
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import quote

@@ -15,7 +15,7 @@ from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
-from halo_forge._util.json_size import count_values, exceeds_depth
+from halo_forge._util.readers.json_size import count_values, exceeds_depth
 from halo_forge.errors import quote
 from halo_forge.models.messages import encodable
 from halo_forge.types import JSONObject

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from halo_forge._util.decoding import decode
+from halo_forge._util.readers.decoding import decode
 from halo_forge.errors import os_errors, quote, quote_path
 from halo_forge.tasks.dependencies.indexes import Index, pip_indexes, poetry_and_pdm_indexes, uv_indexes
 from halo_forge.tasks.dependencies.installed.base import version_numbers

@@ -1,0 +1,1 @@
+"""Child processes, calls into them, background threads, and the release of resources."""

@@ -1,0 +1,152 @@
+"""Measures a trainer's folder of ``checkpoint-N`` and its base model as a suite, and compares them step by step."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from halo_forge.comparison import Comparison, side_by_side
+from halo_forge.comparison.checks import obstacles
+from halo_forge.errors import ModelError, ResultFileError, quote_path
+from halo_forge.experiments.suite import declare_files, plan_suite, run_suite
+from halo_forge.experiments.suite_file import Suite, read_suite
+from halo_forge.host import shell_quote
+from halo_forge.models.weights.directories import has_whole_weights, recorded_origin, step_of
+from halo_forge.results import load_results
+from halo_forge.results.schema import Result
+from halo_forge.results.stages import BASE
+from halo_forge.runs.fields import Shard, parse_metrics
+from halo_forge.runs.session.outputs import safe_name
+from halo_forge.runs.session.publish import write_comparison_page
+from halo_forge.types.events import Listener, Note
+from halo_forge.types.plan import DryRun
+
+_STATE_FILE = "trainer_state.json"  # transformers' Trainer writes it last
+
+
+def as_suite(folder: Path, base: str | None, settings: Mapping[str, Any], listener: Listener) -> Suite:
+    """The suite of a folder's finished checkpoints and their base. `settings` are those of a run, with ``prompts``."""
+    checkpoints = _finished_checkpoints(folder, listener)
+    models = {checkpoint.name: str(checkpoint) for checkpoint in checkpoints}
+    if (base := base or recorded_origin(checkpoints[0])) is None:
+        listener(Note("note: the base model was not found; to measure that too, add --base MODEL"))
+    else:
+        models = {BASE: base, **models}
+    output = Path("results", safe_name(os.path.basename(os.path.abspath(folder))))
+    suite = read_suite({"output": output, **settings, "models": models}, origin=quote_path(str(folder)))
+    return suite if settings.get("shard") is None else _in_folder_of_shard(suite, Shard.parse(settings["shard"]))
+
+
+def _in_folder_of_shard(suite: Suite, shard: Shard) -> Suite:
+    """Give a shard's results a folder of their own. If only the benchmark's folder exists, its runs are resumed."""
+    ((whole, settings),) = suite.benchmarks.items()
+    own = f"{whole}-{shard.number}-of-{shard.parts}"
+    has_whole, has_own = (os.path.exists(suite.folder / safe_name(name)) for name in (whole, own))
+    return suite if has_whole and not has_own else replace(suite, benchmarks={own: settings})
+
+
+def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> tuple[Comparison, list[str]]:
+    """Measure what is new in a suite from `as_suite`.
+
+    Returns the comparison in the order of the steps, and a line for each run that failed.
+    """
+    page = declare_files(suite, suite.specs())
+    without_page = replace(suite, shared=suite.shared | {"html": None})  # the page shows the curve, and not the table
+    measured = run_suite(without_page, listener, cancel, _former_runs(suite))
+
+    results = list(measured.results.values())
+    if not suite.rejudge:
+        results += _of_deleted_checkpoints(suite, results[-1], measured.table.k, listener)
+    metrics = parse_metrics(suite.shared.get("metrics"))
+    comparison = side_by_side(_by_step(results), ks=measured.table.ks, metrics=metrics, force=True)
+    failures = [f"{model} failed: {why}" for (model, _), why in measured.failures.items()]
+    comparison = replace(comparison, remarks=(*failures, *comparison.remarks), is_baseline_chosen=True)
+    if page is not None:
+        write_comparison_page(page, comparison, listener)
+    return comparison, failures
+
+
+def plan_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> DryRun:
+    """The dry run of `measure_curve`."""
+    return plan_suite(suite, listener, cancel, _former_runs(suite))
+
+
+def _former_runs(suite: Suite) -> list[Path]:
+    folder = Path(str([*suite.specs().values()][-1].output)).parent
+    return [Path(result.path) for result in _stored_without_checkpoint(suite, folder)]
+
+
+def _by_step(results: list[Result]) -> list[Result]:
+    """The base first. This goes by the names of the files, because the base may be a checkpoint of another run."""
+    return sorted(results, key=lambda result: step_of(Path(result.path).with_suffix("")) or 0)
+
+
+def _finished_checkpoints(folder: Path, listener: Listener) -> list[Path]:
+    if not os.path.isdir(folder):
+        raise ModelError(f"there is no folder {quote_path(str(folder))}; give the trainer's output folder")
+    found = [path for path in folder.glob("checkpoint-*") if step_of(path) is not None and path.is_dir()]
+    if not (checkpoints := sorted(found, key=lambda path: step_of(path) or 0)):
+        runs = [path.parent for path in folder.glob("*/checkpoint-*") if step_of(path)]  # ms-swift has a folder per run
+        advice = f"give a run's folder, such as {max(runs)}" if runs else "give the trainer's output folder"
+        if step_of(folder) is not None:
+            command = f"benchmark run --model {shell_quote(str(folder))}"
+            advice = f"give the folder above it, or measure it alone with {command}"
+        raise ModelError(f"there is no checkpoint-N in {quote_path(str(folder))}; {advice}")
+
+    finished: list[Path] = []
+    for checkpoint in checkpoints:
+        lacks_state = finished and (finished[-1] / _STATE_FILE).exists() and not (checkpoint / _STATE_FILE).exists()
+        if not has_whole_weights(checkpoint):
+            listener(Note(f"note: {checkpoint} is skipped: its weights are missing, or still being written"))
+        elif lacks_state and checkpoint == checkpoints[-1]:
+            listener(Note(f"note: {checkpoint} is skipped: it has no {_STATE_FILE} yet"))
+        else:
+            finished.append(checkpoint)
+    if not finished:
+        raise ModelError(f"no checkpoint in {quote_path(str(folder))} is complete; run this again when one is")
+    return finished
+
+
+def _run_folder(suite: Suite) -> Path:
+    return Path([*suite.models.values()][-1]["model"]).parent
+
+
+def _stored_without_checkpoint(suite: Suite, folder: Path) -> list[Result]:
+    """The results and stopped runs in `folder` of checkpoints that are skipped, or deleted (``save_total_limit``).
+
+    They are recognised by their model's path, so they may not be found after the trainer's folder has moved.
+    """
+    run, results = _run_folder(suite).resolve(), []
+    for file in sorted({folder / path.name.replace(".run.json", ".json") for path in folder.glob("checkpoint-*.json")}):
+        if step_of(Path(file.stem)) is None or file.stem in suite.models:
+            continue  # a model of the suite is in the table already, even if the trainer has just deleted it
+        with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
+            result = load_results([file], unfinished=not file.exists()).results[0]
+            source = Path(str(result.run_record.model.source)).expanduser()
+            if _is_same_folder(source.parent, run):
+                results.append(result)
+    return results
+
+
+def _is_same_folder(stored: Path, run: Path) -> bool:
+    """A `stored` path that leads nowhere may be relative to another working directory."""
+    return stored.resolve() == run or (not os.path.exists(stored) and run.parts[-len(stored.parts) :] == stored.parts)
+
+
+def _of_deleted_checkpoints(suite: Suite, latest: Result, k: int, listener: Listener) -> list[Result]:
+    """The stored results of deleted checkpoints that can be compared with the `latest` one."""
+    kept = []
+    for result in _stored_without_checkpoint(suite, Path(latest.path).parent):
+        is_usable = result.unfinished is None and all(count.n >= k for count in (result.problems or {}).values())
+        is_deleted = not (_run_folder(suite) / Path(result.path).stem).exists()
+        if is_deleted and is_usable and not obstacles([latest, result]):
+            kept.append(result)
+    if kept:
+        names = ", ".join(result.name for result in _by_step(kept))
+        listener(Note(f"note: the stored results of deleted checkpoints stay in the table: {names}"))
+    return kept

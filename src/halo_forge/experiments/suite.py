@@ -1,0 +1,267 @@
+"""Runs a suite: every model on every benchmark, each an ordinary run in a process of its own.
+
+A cell is one model on one benchmark. All cells are validated before the first one runs, without loading a model. A
+cell that is complete and unchanged is skipped, so its model is not loaded and its server may be down.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import math
+import threading
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from halo_forge._util.privacy import without_home
+from halo_forge.comparison import Leaderboard, leaderboard
+from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
+from halo_forge.errors import (
+    ModelError,
+    ResultFileError,
+    SuiteFailed,
+    pluralise,
+)
+from halo_forge.experiments.cells import NO_TIME_FOR_A_SCORE, Cell, Cells, complete_line, title_of
+from halo_forge.experiments.check import CheckedRuns, CheckRequest, check_in_child
+from halo_forge.experiments.rounds import in_rounds
+from halo_forge.experiments.suite_file import Suite, within
+from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
+from halo_forge.results.reading.companion_files import has_its_verdicts
+from halo_forge.results.reading.find import load_results, unfinished_run
+from halo_forge.results.revisions import has_other_revision, outdated_prompt_revision
+from halo_forge.results.schema import Result
+from halo_forge.runs.estimates.precision import ALPHA
+from halo_forge.runs.fields import parse_metrics
+from halo_forge.runs.from_model.model_request import ModelRequest
+from halo_forge.runs.from_model.opening_notes import announce_shared_keys, kept_revision_note
+from halo_forge.runs.resuming.resume import start_over
+from halo_forge.runs.resuming.reuse import run_differences
+from halo_forge.runs.session.costs import total_text
+from halo_forge.runs.session.judging import Judging
+from halo_forge.runs.session.outputs import page_output, path_of, run_outputs, sample_results_output
+from halo_forge.runs.session.publish import write_comparison_page
+from halo_forge.runs.session.time_limit import Deadline
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store import RunFiles
+from halo_forge.store.files import is_locked
+from halo_forge.store.identity import started_run
+from halo_forge.store.lines import encode_document
+from halo_forge.store.ownership import Output, declare, head_matches, set_aside
+from halo_forge.store.record import RunRecord
+from halo_forge.types.events import Listener, Planned, waiting
+from halo_forge.types.plan import DryRun
+from halo_forge.version import __version__
+
+
+@dataclass(frozen=True, slots=True)
+class SuiteResult:
+    """What a suite has measured.
+
+    Attributes:
+        table: one row per model and one column per benchmark. Its remarks list the `failures`.
+        results: keyed by (model name, benchmark name). A server without a model name is keyed by its address.
+        failures: with the same keys, why a cell has failed, or has samples that could not be judged.
+    """
+
+    table: Leaderboard
+    results: Mapping[tuple[str, str], Result]
+    failures: Mapping[tuple[str, str], str]
+
+    def _repr_markdown_(self) -> str:
+        """The table, which a notebook shows."""
+        return self.table._repr_markdown_()
+
+
+def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former: Sequence[Path] = ()) -> SuiteResult:
+    """Run each model on each benchmark, skipping the pairs ("cells") that are complete. A failure stops no other run.
+
+    `former` are the result files of models that have left the suite. `Suite.fresh` sets their runs aside too.
+
+    Raises:
+        UserError: a cell has a mistake; nothing was run.
+        SuiteFailed: no cell has a result. Each run has already reported its own error.
+        Cancelled: `cancel` was set. Finished work is kept.
+    """
+    deadline = Deadline(suite.max_seconds)
+    specs = _with_common_prompts(suite.specs(), listener, former)
+    page = declare_files(suite, specs)
+    checked = _check(suite, specs, listener, cancel, dry_run=False)
+    announce_shared_keys((spec for cell, spec in specs.items() if checked.kept[title_of(*cell)] is None), listener)
+    if checked.plan.completion_tokens != 0:
+        listener(Planned(checked.plan))
+    if suite.fresh:  # all at once, since a suite that stops is resumed without --fresh
+        if any(is_locked(RunFiles.of(Path(str(spec.output))).run) for spec in specs.values()):
+            raise ResultFileError(f"another process is writing {suite.folder}; wait for it or choose another --output")
+        specs = {cell: start_over(spec) for cell, spec in specs.items()}
+        for output in (output for result_file in former for output in run_outputs(result_file)):
+            set_aside(output.path)
+
+    cells = Cells(suite, specs, checked, listener, cancel)
+    if suite.max_seconds is None:
+        for cell in specs:
+            if not cells.keep(cell):
+                cells.run(cell)
+    else:
+        unfinished = [cell for cell in specs if not cells.keep(cell)]
+        in_rounds(unfinished, deadline, cells.advance, min(map(cells.stored_answers, unfinished), default=0))
+    results, failures = cells.outcome()
+
+    if not results:
+        advice = "fix the causes above, and run the same command again" if failures else "its shard has no problem left"
+        if failures and set(failures.values()) == {NO_TIME_FOR_A_SCORE}:
+            advice = "the same command adds as much time again, and a lower --concurrency gives a score sooner"
+        raise SuiteFailed(f"no run of the suite has a result; {advice}")
+    table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
+    failed = (f"{title_of(*cell)} failed: {why}" for cell, why in failures.items())
+    empty = (f"{title_of(*cell)}: its shard has no problem left" for cell in specs if cell not in results | failures)
+    spent = () if suite.max_cost is None else (total_text(suite.max_cost, specs.values()),)
+    table = replace(table, remarks=(*failed, *empty, *spent, *table.remarks))
+    if page is not None:
+        write_comparison_page(page, table, listener)
+    return SuiteResult(table, results, failures)
+
+
+def _with_common_prompts(
+    specs: Mapping[Cell, RunSpec], listener: Listener, former: Sequence[Path] = ()
+) -> dict[Cell, RunSpec]:
+    """If some cells were started with an earlier prompt revision, give it to the cells that have not started too."""
+    unpinned_cells = [cell for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh]
+    started = {cell: started_run(RunFiles.of(Path(str(specs[cell].output)))) for cell in unpinned_cells}
+    if not (new_cells := [cell for cell in unpinned_cells if not started[cell]]):
+        return dict(specs)
+    runs = list(filter(None, started.values())) or [started_run(RunFiles.of(output)) for output in former]
+    newest = max(specs[cell].newest_prompt_revision for cell in new_cells)
+    oldest = min(filter(None, map(outdated_prompt_revision, runs)), default=newest)
+    if oldest == newest:
+        return dict(specs)
+    listener(kept_revision_note(oldest, newest))
+    return {**specs, **{cell: specs[cell].model_copy(update={"prompt_revision": oldest}) for cell in new_cells}}
+
+
+def plan_suite(suite: Suite, listener: Listener, cancel: threading.Event, former: Sequence[Path] = ()) -> DryRun:
+    """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
+    specs = _with_common_prompts(suite.specs(), listener, former)
+    declare_files(suite, specs)
+    with within(suite.origin):
+        announce_shared_keys(specs.values(), listener)
+    return _check(suite, specs, listener, cancel, dry_run=True).plan
+
+
+def declare_files(suite: Suite, specs: Mapping[Cell, RunSpec]) -> Path | None:
+    """Check the files of all cells together, since one may read what another writes. Returns the report's path."""
+    page = page_output(suite.shared.get("html"), suite.folder.name, creates=suite.folder)
+    reads = [suite.origin] if suite.origin else []
+    writes = [Output(suite.folder / COMPLETE_CELLS_FILE, head_matches(rb"\A[0-9a-f]{64}\n"))]
+    for spec in specs.values():
+        reads += spec.inputs
+        writes += run_outputs(Path(str(spec.output)))
+    declare(reads=reads, writes=[*writes, page])
+    return path_of(page)
+
+
+def _check(
+    suite: Suite, specs: Mapping[Cell, RunSpec], listener: Listener, cancel: threading.Event, *, dry_run: bool
+) -> CheckedRuns:
+    model_pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
+    alpha = ALPHA / model_pairs  # the strictest level of Holm's correction for comparing every pair
+    titled = {title_of(*cell): spec for cell, spec in specs.items()}
+    request = CheckRequest(titled, alpha, dry_run, partial(_kept_result, suite.folder))
+    with waiting(listener, f"checking {pluralise(len(specs), 'run')}"), within(suite.origin):
+        return check_in_child(request, listener, cancel)
+
+
+def _by_row_name(suite: Suite, results: Mapping[Cell, Result]) -> dict[Cell, Result]:
+    """The results with a server's model in place of its address. Servers with the same model keep their addresses too.
+
+    Each cell is named on its own, because a server may have had another model for another benchmark.
+    """
+
+    def name_of(model: str, result: Result) -> str:
+        return result.model if result.model and suite.is_named_by_server(model) else model
+
+    rows = {}
+    for (model, benchmark), result in results.items():
+        name = name_of(model, result)
+        other_names = {name_of(other, theirs) for (other, _), theirs in results.items() if other != model}
+        if name != model and name in other_names:
+            name = f"{name} ({model})"
+        rows[name, benchmark] = result
+    return rows
+
+
+def _table(results: Mapping[Cell, Result], specs: list[RunSpec]) -> Leaderboard:
+    """Build a suite's leaderboard, with the metrics of all its runs, and each k that the samples allow, or else pass@1.
+
+    As in ``benchmark compare``, the first try decides the ranking, and the rate after all tries is a further table.
+    """
+    requested_ks = sorted({k for spec in specs for k in spec.k or ()})
+    fewest_samples = min(count.n for result in results.values() for count in (result.problems or {}).values())
+    ks = [k for k in requested_ks if k <= fewest_samples]
+    metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
+    # All cells share their settings. If unjudged problems still make them incomparable, the table says so.
+    return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
+
+
+def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_hash: str) -> Result | None:
+    """The stored result of a cell that is skipped, because it is complete with these inputs; otherwise ``None``."""
+    spec = request.spec
+    if spec.fresh or spec.rejudge or spec.retry_refused:
+        return None
+    if spec.results_jsonl and not sample_results_output(spec, Path(str(spec.output))).path.exists():
+        return None
+    if unfinished_run(str(spec.output)) is not None:  # a stopped --rejudge leaves the earlier result in place
+        return None
+    if _has_other_weights(request):  # its run says so
+        return None
+    with contextlib.suppress(OSError, ResultFileError, IndexError):
+        is_recorded = complete_line(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes()
+        result = load_results([str(spec.output)]).results[0]
+        if is_recorded or _fits_from_earlier_release(result, request, judging):
+            # Without its samples, a run could not be resumed.
+            return result if not request.files.samples.exists() or has_its_verdicts(result) else None
+    return None
+
+
+def _has_other_weights(request: ModelRequest) -> bool:
+    """Whether Ollama or LM Studio now lists other weights for a cell. Users name a cell to keep it in spite of that."""
+    address, stored = request.source.address, request.stored_run().model.fingerprint
+    if not (stored and address and address.local_service and address.model):
+        return False
+    if request.name not in (address.model, address.with_model(address.model.removesuffix(":latest"))):
+        return False
+    from halo_forge.models.remote.discovery.local_models import models_at  # the HTTP client is slow to import
+
+    try:
+        models = models_at(address, request.source.recipients[0].credentials)
+    except ModelError:  # the server of a complete cell may be down
+        return False
+    listed = (model.weights for model in models if model.is_named(address.model))
+    return any(compare_fingerprints(stored, weights).match is Match.OTHER for weights in listed)
+
+
+def _fits_from_earlier_release(result: Result, request: ModelRequest, judging: Judging) -> bool:
+    """Whether another release has finished this cell with a server, which may be gone. Its digest can't be repeated."""
+    run = result.run_record
+    is_of_this_version = run.halo_forge == __version__ and result.verdict_digests is not None
+    is_of_this_release = is_of_this_version and not has_other_revision(result)
+    if is_of_this_release or (address := request.source.address) is None:  # a local model's run is simply resumed
+        return False
+    if result.total_missing or result.total_unscored:
+        return False
+
+    spec, counts = request.spec, result.problems or {}
+    url, _, model = (run.model.source or "").partition("#")
+    assumed = request.assumed_settings(run, judging).to_json()
+    now = RunRecord.of(without_home(json.loads(encode_document(assumed))))  # as a result would have it
+    problems = {problem.hash: problem.group for problem in judging.problems.problems}
+    return (
+        url.startswith(address.base)
+        and address.model in (None, model)
+        and {count.hash: count.group for count in counts.values()} == problems
+        and (run.samples, run.tries, run.feedback) == (now.samples, now.tries, now.feedback)
+        and spec.prices == (result.cost.prices if result.cost and not result.cost.price_source else None)
+        and not run_differences(run, now)
+    )

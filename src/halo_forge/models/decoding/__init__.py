@@ -1,0 +1,1 @@
+"""Generates token by token, for the engines that have no loop of their own, and decides where an answer ends."""

@@ -1,0 +1,1 @@
+"""Finds the machine's GPUs, and fits a model to them. Start in `layout`."""

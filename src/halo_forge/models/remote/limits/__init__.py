@@ -1,0 +1,1 @@
+"""Finds out which token limits a server takes. Start in `request_limit`."""

@@ -1,0 +1,240 @@
+"""Results for other programs: a `Comparison` or a `Leaderboard` as JSON and CSV, with unrounded numbers.
+
+docs/reference/compare.md lists the keys.
+"""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Iterator
+from dataclasses import asdict
+
+from halo_forge._util.privacy import without_home
+from halo_forge.comparison import Leaderboard
+from halo_forge.comparison.types import Comparison, EffortChange, Pair, Place, Row
+from halo_forge.report.content.comparison_text import sentence, verdict
+from halo_forge.report.content.gate_text import gate_sentence
+from halo_forge.report.content.numbers import NO_ESTIMATE
+from halo_forge.report.content.resource_text import amounts_by_key, pareto_fronts
+from halo_forge.report.escaping import for_csv
+from halo_forge.results.reading.result_file import COMPARISON
+from halo_forge.types import Estimate, JSONObject
+
+
+def to_json(compared: Comparison | Leaderboard) -> JSONObject:
+    """The complete comparison as JSON. A leaderboard has its table, and the comparison on each benchmark."""
+    return without_home(_document(compared, compared.baseline))
+
+
+def _document(compared: Comparison | Leaderboard, gate_baseline: str) -> JSONObject:
+    """A gate holds the models against the leaderboard's baseline, even on a benchmark where that has no result."""
+    details: JSONObject
+    if isinstance(compared, Leaderboard):
+        models = [_leaderboard_row(compared, model) for model in compared.models]
+        details = {"benchmarks": {name: _document(part, gate_baseline) for name, part in compared.benchmarks.items()}}
+    else:
+        models = [_row(row) for row in compared.rows]
+        details = _pairs_and_categories(compared)
+        if compared.failed_by_all:
+            details["failed_by_all"] = {task: list(tests) for task, tests in compared.failed_by_all.items()}
+
+    trade_offs = compared.trade_offs
+    return {
+        "kind": COMPARISON,
+        "headline": compared.headline,
+        "k": compared.k,
+        "tries": compared.tries,
+        "baseline": compared.baseline,
+        "gate": _gate(compared, gate_baseline),
+        "models": [model | amounts_by_key(trade_offs, model["name"]) for model in models],
+        "ranking": [_place(name, place) for name, place in compared.ranking.items()],
+        "unbeaten": pareto_fronts(trade_offs),
+        **details,
+        "forced": list(compared.forced),
+        "notes": list(compared.remarks),
+    }
+
+
+def _place(name: str, place: Place) -> JSONObject:
+    verdict = {"may_be_best": place.may_be_best, "beaten_by": place.beaten_by}
+    return {"name": name, "rank": place.rank, **_rate(place.mean), **verdict}
+
+
+def _pairs_and_categories(comparison: Comparison) -> JSONObject:
+    tested_pairs = comparison.testable_pairs
+    by_category = {}
+    for category in comparison.categories:
+        rates = {name: _rate(estimate) for name, estimate in category.pass_at_k.items()}
+        by_category[category.name] = {"problems": category.problems, "pass_at_k": rates}
+    return {"pairs": [_pair(pair, tested_pairs) for pair in comparison.pairs], "by_category": by_category}
+
+
+def _gate(compared: Comparison | Leaderboard, baseline: str) -> JSONObject | None:
+    if (gate := compared.gate) is None:
+        return None
+    fields: JSONObject = {**asdict(gate.rule), "outcome": gate.outcome}
+    if isinstance(compared, Comparison):  # a leaderboard lists the models under each of its benchmarks
+        fields["models"] = [
+            {
+                "name": model.name,
+                "outcome": model.outcome,
+                "difference": model.difference,
+                "interval": _bounds(model.low, model.high),
+                "more_problems": model.more_problems,
+                "samples_needed": model.samples_needed,
+                "sentence": gate_sentence(compared, baseline, gate.rule, model),
+            }
+            for model in gate.candidates
+        ]
+    return fields
+
+
+def _leaderboard_row(board: Leaderboard, model: str) -> JSONObject:
+    scores = {benchmark: _score(board, model, benchmark) for benchmark in board.benchmarks}
+    return {"name": model, "scores": scores, "mean": board.mean(model)}
+
+
+def _score(board: Leaderboard, model: str, benchmark: str) -> JSONObject | None:
+    if (row := board.row(model, benchmark)) is None:
+        return None
+    return {**_rate(row.pass_at_k[board.k]), "standing": board.standings(benchmark).get(model)}
+
+
+def _row(row: Row) -> JSONObject:
+    result = row.result
+    return {
+        "name": result.name,
+        "file": result.path,
+        "model": result.model,
+        "total": row.total,
+        "solved": row.solved,
+        "samples": row.samples,
+        "pass_rate": _rate(row.pass_rate),
+        "pass_at_k": {
+            str(k): {**_rate(estimate), "rerun_standard_error": row.rerun_se[k]}
+            for k, estimate in row.pass_at_k.items()
+        },
+        "metrics": {name: _rate(estimate) for name, estimate in row.metrics.items()},
+        "compile_rate": _rate(row.compile_rate),
+        "tokens": result.tokens.completion,
+        "generation_time": result.timing.generation_time,
+        "verification_time": result.timing.verification_time,
+        "energy_wh": result.energy_wh,
+        **({} if result.unfinished is None else {"unfinished": result.unfinished.model_dump(mode="json")}),
+        "missing": result.missing,
+        **({"ended_at_time_limit": True} if result.ended_at_time_limit else {}),
+        "unscored": result.unscored,
+        "caveats": [asdict(caveat) for caveat in row.caveats],
+    }
+
+
+def _pair(pair: Pair, tested_pairs: int) -> JSONObject:
+    return {
+        "a": pair.a,
+        "b": pair.b,
+        "problems": pair.problems,
+        "difference": pair.difference,
+        "interval": _bounds(pair.low, pair.high),
+        "rerun_standard_error": pair.rerun_se,
+        "p_value": pair.p_value,
+        "p_holm": pair.p_holm,
+        "method": pair.method,
+        "look_alpha": pair.look_alpha,
+        "distinguishable": pair.distinguishable,
+        "direction": pair.direction,
+        "verdict": verdict(pair),
+        "sentence": sentence(pair, tested_pairs),
+        "why_not": pair.why_not,
+        "depends_on_cut": pair.depends_on_cut,
+        "depends_on_lost": pair.depends_on_lost,
+        "smallest_gap": pair.smallest_gap,
+        "problems_needed": pair.problems_needed,
+        "better": pair.better,
+        "worse": pair.worse,
+        "equal": pair.equal,
+        "solved_by_a_only": [asdict(change) for change in pair.gained],
+        "solved_by_b_only": [asdict(change) for change in pair.lost],
+        **({"effort": {change.measure: _effort(change) for change in pair.effort}} if pair.effort else {}),
+    }
+
+
+def _effort(change: EffortChange) -> JSONObject:
+    verdict = {"p_holm": change.p_holm, "distinguishable": change.distinguishable}
+    return {"change": change.change, "interval": _bounds(change.low, change.high), **verdict}
+
+
+def _rate(estimate: Estimate) -> JSONObject:
+    """A rate with its interval."""
+    return {"value": estimate.value, "interval": _bounds(estimate.low, estimate.high)}
+
+
+def _bounds(low: float | None, high: float | None) -> list[float] | None:
+    return None if low is None or high is None else [low, high]
+
+
+def to_records(compared: Comparison | Leaderboard) -> list[JSONObject]:
+    """One flat dict for each model, with unrounded fractions."""
+    if isinstance(compared, Leaderboard):
+        rows = [dict(_leaderboard_columns(compared, model)) for model in compared.models]
+    else:
+        rows = [dict(_comparison_columns(compared, row)) for row in compared.rows]
+    trade_offs = compared.trade_offs
+    for columns, name in zip(rows, compared.models, strict=True):
+        columns |= amounts_by_key(trade_offs, name)
+        place = compared.ranking.get(name)
+        columns |= {"rank": place and place.rank, "may_be_best": place and place.may_be_best}
+        if isinstance(compared, Leaderboard):
+            columns |= {"mean_low": place and place.mean.low, "mean_high": place and place.mean.high}
+    return rows
+
+
+def to_csv(compared: Comparison | Leaderboard) -> str:
+    """A line for each of `to_records`. Unknown values are empty."""
+    rows = to_records(compared)
+    text = io.StringIO()
+    writer = csv.writer(text, lineterminator="\n")
+    for line in (rows[0], *(row.values() for row in rows)):  # iterating over a row gives its keys
+        writer.writerow(for_csv(value) if isinstance(value, str) else value for value in line)
+    return text.getvalue()
+
+
+def _leaderboard_columns(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:
+    yield "name", model
+    for benchmark, comparison in board.benchmarks.items():
+        row = board.row(model, benchmark)
+        for k in board.ks:
+            rate = NO_ESTIMATE if row is None else row.pass_at_k[k]
+            yield from _rate_columns(f"{benchmark} {board.measure(k)}", rate)
+        for name in comparison.rows[0].metrics:
+            yield from _rate_columns(f"{benchmark} {name}", NO_ESTIMATE if row is None else row.metrics[name])
+        yield f"{benchmark} standing", board.standings(benchmark).get(model)
+        yield f"{benchmark} caveats", None if row is None else " ".join(map(str, row.caveats))
+        if (gate := comparison.gate) is not None:
+            yield f"{benchmark} gate", next((entry.outcome for entry in gate.candidates if entry.name == model), None)
+    yield "mean", board.mean(model)
+
+
+def _comparison_columns(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
+    result, pair = row.result, comparison.against_baseline(row.result.name)
+    yield from (("name", result.name), ("file", result.path), ("model", result.model))
+    yield from (("total", row.total), ("solved", row.solved), ("samples", row.samples))
+    for k, estimate in row.pass_at_k.items():
+        yield from _rate_columns(comparison.measure(k), estimate)
+    for name, estimate in row.metrics.items():
+        yield from _rate_columns(name, estimate)
+    for key in ("difference", "low", "high", "p_value", "p_holm", "distinguishable"):
+        column = f"difference_{key}" if key in ("low", "high") else key
+        yield column, None if pair is None else getattr(pair, key)
+    yield from _rate_columns("compile_rate", row.compile_rate)
+    yield from (("tokens", result.tokens.completion), ("generation_time", result.timing.generation_time))
+    yield from (("verification_time", result.timing.verification_time), ("energy_wh", result.energy_wh))
+    yield "caveats", " ".join(map(str, row.caveats))
+    yield "direction", None if pair is None else pair.direction
+    if comparison.gate is not None:
+        yield "gate", next((model.outcome for model in comparison.gate.candidates if model.name == result.name), None)
+
+
+def _rate_columns(name: str, estimate: Estimate) -> Iterator[tuple[str, object]]:
+    """A rate and its bounds, as three columns."""
+    yield from ((name, estimate.value), (f"{name}_low", estimate.low), (f"{name}_high", estimate.high))

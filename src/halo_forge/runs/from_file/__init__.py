@@ -1,0 +1,1 @@
+"""Supplies a run with existing samples, from a file or a folder. Start in `file_work`."""

@@ -1,0 +1,1 @@
+"""Chooses the samples to learn (`select`), and turns answers and episodes into tokens (`tokenized`)."""
