@@ -8,6 +8,8 @@ Every function here may raise a `HaloForgeError`, and `halo_forge.cli.app.run` p
 
 import os
 
+OFFERED = "main"
+
 STOPPED = 130
 """Exit status after Ctrl-C. It is defined here because Ctrl-C has to work before any other module is imported."""
 

@@ -16,6 +16,11 @@ from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Requirement
 from halo_forge.comparison.gathering import gather
 from halo_forge.comparison.types import Category, Change, Comparison, Direction, Method, Pair, Row
 
+OFFERED = """
+    board build checks cut_answers decision feedback_gain gate grid interim limited_episodes lost_samples margin
+    odd_runs ranking resources selection statistics types
+"""
+
 __all__ = [
     "Candidate",
     "Category",

@@ -3,3 +3,5 @@
 `decide` samples two models until their difference is settled, `suite` measures several models on several benchmarks,
 and `checkpoints` does that for a trainer's folder. Each of their runs is an ordinary one (`halo_forge.runs`).
 """
+
+OFFERED = "check checkpoints decide decide_settings suite suite_file"

@@ -27,6 +27,11 @@ from halo_forge.types import Feedback, Language, Limits, Problem, Sample, Turn, 
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig
 from halo_forge.verifiers.feedback import feedback
 
+OFFERED = """
+    client cluster.connect cluster.episodes cluster.node cluster.ray_process helpers hosts.capacity hosts.host
+    hosts.local hosts.placing workspace
+"""
+
 _END_TIMEOUT_S = 10.0  # how long `close` waits for the judging process before killing it
 # Error messages name these Python keywords instead of the command-line options.
 _KEYWORDS = {name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)}

@@ -22,6 +22,15 @@ from halo_forge.problems.base import ProblemSet, load_selected
 from halo_forge.problems.own_files.keys import Keys
 from halo_forge.problems.selection import Selection
 
+OFFERED = """
+    base cases.habits checks.fingerprints checks.set_warnings checks.shown_tests datasets.judging datasets.unpack
+    exercism.polyglot exercism.tracks ground_truth ids own_files.code_prompts own_files.fields own_files.gaps
+    own_files.jsonl own_files.keys own_files.loaders projects.commits projects.masked_functions projects.objects
+    projects.tree references registry rows samples samples.formats selection sets.benchmarks sets.composed
+    sets.easy_go sets.humaneval sets.infilling sets.long_context sets.mbxp sets.swe_bench storage.hub
+    storage.prepared storage.spill task_edits wire
+"""
+
 __all__ = ["ProblemSet", "load_problems", "problem_set_names"]
 
 

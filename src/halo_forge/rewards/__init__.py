@@ -38,6 +38,8 @@ from halo_forge.rewards.settings import RewardSettings
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
 from halo_forge.verifiers.python.suites import is_unconfirmed
 
+OFFERED = "episodes settings"
+
 __all__ = ["answer_of", "async_code_reward", "code_reward", "compute_score", "custom_rm", "problem_of", "reward_func"]
 
 _log = logging.getLogger(__name__)

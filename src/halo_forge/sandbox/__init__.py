@@ -3,3 +3,8 @@
 A *job* is one run of a command, with all the processes that it starts. The *host* is the halo-forge process, outside
 the sandbox. Everything here runs on the host, except most of `zygote` and the helper programs `reset` and `sweep`.
 """
+
+OFFERED = """
+    base bubblewrap cgroups disturbances environment proc registry resident visible workspace workspace.arguments
+    workspace.files workspace.shell zygote.archive zygote.syscalls
+"""

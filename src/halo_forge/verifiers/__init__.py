@@ -1,1 +1,9 @@
 """Verifiers, which judge a sample and return a verdict: one file for each language, and the code that they share."""
+
+OFFERED = """
+    base compiled config feedback forgery frameworks.messages frameworks.reports inside.names inside.source
+    inside.syntax joining joining.includes joining.modules languages.bash languages.c languages.csharp
+    languages.java languages.javascript names python.harness python.interpreter python.processes python.shipped
+    python.suites readings registry safe_errors special_judge special_judge.interaction tools.installed tools.shell
+    verdict
+"""
