@@ -57,7 +57,7 @@ test-python: $(VENV)/installed
 test-vllm-cuda: | $(BIN)/pip
 	@$(PYTHON) -m venv $(VENV)/vllm
 	@$(VENV)/vllm/bin/pip install -qq --no-compile --editable '.[dev,vllm]'
-	$(VENV)/vllm/bin/pytest -m nightly tests/contract/test_vllm_cuda.py
+	$(VENV)/vllm/bin/pytest -m nightly tests/contract/engines/test_vllm_cuda.py
 
 # One contract against real model servers, which take 10 GB. SERVERS="vllm ollama" chooses some. It needs micromamba.
 test-servers: $(VENV)/installed-engines
@@ -97,7 +97,7 @@ nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
 
 ONLY_NIGHTLY := $(PYTEST) -m "nightly and not engines"
-DISTURBED := tests/e2e/test_disturbed_runs.py tests/e2e/test_containers.py
+DISTURBED := tests/e2e/running/test_disturbed_runs.py tests/e2e/machines/test_containers.py
 PROGRAMS := tests/golden/test_verdicts.py tests/golden/test_program_verdicts.py
 PRECOMPILED := tests/property/test_precompiled_properties.py
 ignoring = $(1:%=--ignore %)

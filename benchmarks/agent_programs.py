@@ -27,7 +27,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 import halo_forge as hf
-from e2e.test_agent_program import FILE, PROGRAM
+from e2e.agents.test_agent_program import FILE, PROGRAM
 from support.agents import FIX, is_probe, project, scripted
 from support.programs import SUBMIT, in_order, reply, shell
 from support.serving import Act, Body, error, serving

@@ -8,7 +8,7 @@ runs take turns, round by round, so that a machine that becomes busy slows all o
 `generate` is so slow that it gets fewer samples of each prompt (--plain-samples): a rate does not need as many.
 
 Limits: generated tokens per second, prompts included in the time and loading not; the texts are not looked at, which is
-what tests/contract/test_fidelity.py does.
+what tests/contract/engines/test_fidelity.py does.
 """
 
 from __future__ import annotations

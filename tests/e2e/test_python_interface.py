@@ -20,7 +20,7 @@ import pytest
 
 import halo_forge as hf
 from e2e.conftest import CommandLine
-from e2e.test_growing import result as comparable
+from e2e.running.test_growing import result as comparable
 from halo_forge.errors import RunKilled
 from halo_forge.runs.spec import RunSettings, ScoreSettings
 from support.patience import SOON_S

@@ -11,7 +11,7 @@ CASES = {
     "golden/programs/go.toml": '[[answers]]\nname = "slow"\noutcome = "time_limit"',
     "golden/suites/endless.py": "# outcome: time_limit\n# passed: 1/2\n",
     "golden/extract_cases.jsonl": '{"name": "fenced", "expected": "time_limit = 1"}',
-    "contract/test_projects.py": "def test_loop():\n    assert outcome() is Outcome.TIME_LIMIT\n",
+    "contract/judging/test_projects.py": "def test_loop():\n    assert outcome() is Outcome.TIME_LIMIT\n",
     "golden/test_checkers.py": "CASES = [('a', Outcome.ACCEPTED), ('b', Outcome.TIME_LIMIT)]\n",
 }
 

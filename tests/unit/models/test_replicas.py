@@ -1,4 +1,4 @@
-"""Which cards a process gets, and how replicas stop and fail. tests/e2e/test_gpus.py has real models."""
+"""Which cards a process gets, and how replicas stop and fail. tests/e2e/training/test_gpus.py has real models."""
 
 from __future__ import annotations
 

@@ -44,7 +44,9 @@ class Letters:
 
     eos_token_id: int | None = END
     eos_token_ids = frozenset({END})
-    has_template = False  # so each answer is a sequence; tests/contract/test_conversations.py has real templates
+    has_template = (
+        False  # so each answer is a sequence; tests/contract/training/test_conversations.py has real templates
+    )
 
     def __init__(self, style: PromptStyle, tag: str = "") -> None:
         self.style = style

@@ -1,4 +1,7 @@
-"""What trackers get, and what is said when one of them fails. The trackers themselves: tests/e2e/test_tracking.py."""
+"""What trackers get, and what is said when one of them fails.
+
+The trackers themselves are tested in tests/e2e/reporting/test_tracking.py.
+"""
 
 from __future__ import annotations
 
