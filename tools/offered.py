@@ -14,7 +14,7 @@ ROOT = "halo_forge"
 
 
 class OfferedModules(Contract):
-    def check(self, graph: ImportGraph, verbose: bool) -> ContractCheck:
+    def check(self, graph: ImportGraph, verbose: bool, **options: object) -> ContractCheck:
         faults = [fault for package in sorted(graph.find_children(ROOT)) for fault in _faults(graph, package)]
         return ContractCheck(kept=not faults, metadata={"faults": faults})
 

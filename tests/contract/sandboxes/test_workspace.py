@@ -1,4 +1,7 @@
-"""A workspace behaves alike in every sandbox. `e2e/machines/test_containers.py` also runs this with a container's rights."""
+"""A workspace behaves alike in every sandbox.
+
+`e2e/machines/test_containers.py` also runs this with a container's rights.
+"""
 
 from __future__ import annotations
 

@@ -44,9 +44,8 @@ class Letters:
 
     eos_token_id: int | None = END
     eos_token_ids = frozenset({END})
-    has_template = (
-        False  # so each answer is a sequence; tests/contract/training/test_conversations.py has real templates
-    )
+    # So each answer is a sequence. tests/contract/training/test_conversations.py has real templates.
+    has_template = False
 
     def __init__(self, style: PromptStyle, tag: str = "") -> None:
         self.style = style
