@@ -106,7 +106,7 @@ def _of_extraction(tests: Path) -> Iterator[tuple[str, str]]:
 
 def _of_test_code(tests: Path) -> Iterator[tuple[str, str]]:
     """The outcomes that each test, or table of cases, names in its source, in their order."""
-    for path in (path for folder in _TEST_FOLDERS for path in tests.glob(f"{folder}/test_*.py")):
+    for path in (path for folder in _TEST_FOLDERS for path in tests.glob(f"{folder}/**/test_*.py")):
         source = path.read_text(encoding="utf-8")
         for statement in ast.parse(source).body if "Outcome." in source else ():
             if (name := _defined_name(statement)) is not None and (outcomes := _named_outcomes(statement)):

@@ -107,7 +107,7 @@ from halo_forge.problems.base import Format
 def made(record, source):
     question = record.data["question"]
     if question == "bad":
-        raise source.bad("a bad question; ask another", record)
+        raise source.invalid("a bad question; ask another", record)
     return None if question == "none" else Problem(str(record.number), question.strip(), Language.GO)
 
 questions = Format(frozenset({"question"}), lambda first: "question" in first, made)

@@ -27,8 +27,8 @@ from support.serving import Act, Body, answer, serving
 
 def test_engines_know_nothing_of_agents() -> None:
     files = Path(models.__file__).parent.rglob("*.py")
-    # The exceptions are a header, a type of OpenAI's API, and a flag of llama-server.
-    knows = re.compile(r'(?<!"user-)agent(?!_message"|\|)|episode', re.IGNORECASE)
+    # The exceptions are a header, a type of OpenAI's API, a flag of llama-server, and a documented attribute.
+    knows = re.compile(r'(?<!"user-)agent(?!_message"|_support"|\|)|episode', re.IGNORECASE)
     assert [file.name for file in files if knows.search(file.read_text())] == []
 
 
