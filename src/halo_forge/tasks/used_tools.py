@@ -12,6 +12,7 @@ from halo_forge.verifiers.registry import shell_tools, usual_tools
 from halo_forge.verifiers.tools.installed import version_line
 from halo_forge.verifiers.tools.shell import command_names, is_users_own
 
+_PYTHON = re.compile(r"\$\{?PYTHON\b")
 _VERSION = re.compile(r".*\d\.\d.*")
 
 
@@ -30,7 +31,7 @@ def versions_used(context: JudgeContext, commands: str) -> dict[str, str]:
     The distribution's other programs, such as ``cp`` and ``sed``, are left out, so that results from two machines can
     be compared.
     """
-    versions = {}
+    versions = {"python": f"Python {context.interpreter.version}"} if _PYTHON.search(commands) else {}
     for name in command_names(commands):
         if (found := usual_tools().get(name)) is not None:
             versions[name] = found.version

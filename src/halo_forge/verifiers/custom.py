@@ -12,13 +12,14 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
 from halo_forge.answers.extract import Refusal, extract_program
-from halo_forge.errors import JudgeError
+from halo_forge.errors import JudgeError, quote
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits
 from halo_forge.types import Execution, JSONObject, Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure
+from halo_forge.verifiers.frameworks.messages import missing_names
 from halo_forge.verifiers.python.interpreter import Interpreter
-from halo_forge.verifiers.tools.shell import ShellTools
+from halo_forge.verifiers.tools.shell import ShellTools, is_hidden_from
 
 NAME = "custom"
 _WRAPPER_SCRIPT = 'HALO_FORGE_RESULT="/proc/self/fd/$1" exec /bin/sh -c "$2"'
@@ -51,6 +52,8 @@ class CustomVerifier:
         source = problem.program_of(code, sample.form)
         execution = self.context.run(self._command(problem, sample, source, limits))
         outcome, detail = _outcome(execution, limits)
+        if not self.context.serves_clients:  # they must not learn what this machine has
+            _refuse_hidden_parts(problem.custom.command, sample, detail)
         report = _report(execution)
         passed, total = report.get("tests_passed"), report.get("tests_total")
         if type(passed) is not int or type(total) is not int or not 0 <= passed <= total:
@@ -119,6 +122,16 @@ def _outcome(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str
         return Outcome.WRONG_ANSWER, output
     outcome, detail = failed
     return outcome, f"{detail}\n{execution.stdout.decode(errors='replace')}"
+
+
+def _refuse_hidden_parts(command: str, sample: Sample, output: str) -> None:
+    """Raise JudgeError if the command has failed for something that it would find outside the sandbox."""
+    for name in sorted(missing_names(output)):
+        if name not in sample.text and is_hidden_from(command, name):
+            raise JudgeError(
+                f"the command of the problem needs {quote(name)}, which the sandbox does not show; "
+                "start it by name in the command, or put it into the problem's files"
+            )
 
 
 def _report(execution: Execution) -> JSONObject:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import platform
 import re
 import shutil
 import subprocess
@@ -233,6 +234,11 @@ def test_a_project_gets_a_program_in_the_home_directory_and_records_its_version(
     assert tasks.tool_versions([project(test)]) == {name: f"{name} 9.8"}
 
 
+def test_the_python_of_a_command_is_recorded(sandbox: Sandbox) -> None:
+    versions = tasks_for(sandbox, Language.BASH).tool_versions([project("$PYTHON check.py")])
+    assert versions == {"python": f"Python {platform.python_version()}"}
+
+
 def test_a_tool_among_pythons_packages_is_shown_without_them(home: Home, each_sandbox: Sandbox) -> None:
     packages = ".local/lib/python3.14/site-packages"
     answers = home.write(f"{packages}/answers.py", "")
@@ -251,6 +257,27 @@ def test_a_program_that_only_a_problem_names_never_runs_outside_the_sandbox(home
     tasks.tool_versions([project("publish")])
     verdict_on_project(tasks, "publish")
     assert not (home.path / "published").exists()
+
+
+@pytest.mark.parametrize("command", ["check", "make"], ids=["a-module-beside-a-script", "a-program-of-a-makefile"])
+def test_what_the_sandbox_hides_is_not_the_models_failure(command: str, home: Home) -> None:
+    home.write(".local/bin/check", "#!/usr/bin/env python3\nimport rules\n")
+    home.write(".local/bin/rules.py", "")
+    problem = {"language": "python", "files": {"Makefile": "all:\n\tcheck\n"}}
+
+    with hf.Judge(workers=1) as judging:
+        hidden = judging("print(5)", command=f"$PYTHON solution.py && {command}", **problem)
+        own = judging("import rules", command=f"$PYTHON solution.py && {command}", **problem)
+    assert hidden.outcome is Outcome.JUDGE_ERROR
+    assert "which the sandbox does not show" in hidden.detail
+    assert own.outcome is Outcome.WRONG_ANSWER
+
+
+def test_a_program_that_a_projects_makefile_lacks_is_not_the_models_failure(sandbox: Sandbox) -> None:
+    test = r"printf 'all:\n\tno-such-tool\n' | make -f -"
+    verdict = verdict_on_project(tasks_for(sandbox, Language.BASH), test)
+    assert verdict.outcome is Outcome.JUDGE_ERROR
+    assert "'no-such-tool' is missing" in verdict.detail
 
 
 def test_the_client_of_a_server_cannot_name_the_users_programs(home: Home, sandbox: Sandbox) -> None:

@@ -25,6 +25,7 @@ _MISSING = re.compile(  # a module, header, library or program was not found; on
     r"|fatal error: (?:([\w./+-]+): No such file|'([\w./+-]+)' file not found)|cannot find -l([\w+-]+)"
     r"|no matching package named `([\w-]+)|no required module provides package ([\w./-]+)"
     r"|(?:sh: (?:line )?\d+|env): \W?([\w./+-]+)\W?: (?:(?:command )?not found|No such file)"
+    r"|make(?:\[\d+\])?: (\w[\w.+-]*): (?:Command not found|No such file)"
     r"|Could not find or load main class ([\w.]+)|Missing optional dependency '([\w.]+)"
     r"|error while loading shared libraries: ([\w./+-]+): cannot open|version `([\w.]+)' not found \(required by"
 )

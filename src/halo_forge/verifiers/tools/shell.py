@@ -131,6 +131,18 @@ def _belongs_to_python(command: Path) -> bool:
     return command.with_name("python").exists() and not parts.is_native(command) and not parts.npm_packages(command)
 
 
+def is_hidden_from(script: str, name: str) -> bool:
+    """Whether the user has a program or a module of this name, which the sandbox does not show for a shell script.
+
+    That is a program that the script only starts indirectly, or a file beside a program that it names.
+    """
+    named = command_names(script)
+    if name not in named and is_users_own(name):
+        return True
+    directories = (Path(str(shutil.which(program))).resolve().parent for program in filter(is_users_own, named))
+    return any(file.stem == Path(name).stem for directory in directories for file in directory.iterdir())
+
+
 def named_programs(names: Iterable[str]) -> Iterator[InstalledTool]:
     """The programs of these names that the sandbox can show. None of them is run."""
     for name in names:
