@@ -67,8 +67,8 @@ class Killer:
     def is_one(self, pid: int) -> bool:
         """By the name of the program, whatever its threads call themselves."""
         with suppress(OSError):
-            name = Path(os.readlink(f"/proc/{pid}/exe")).name
-            return name == self.name or name.startswith((f"{self.name}-", f"x86_64-linux-gnu-{self.name}"))
+            name = Path(os.readlink(f"/proc/{pid}/exe")).name.rpartition("-linux-gnu-")[2]  # without its target
+            return name == self.name or name.startswith((f"{self.name}-", f"{self.name}."))
         return False
 
 

@@ -35,3 +35,12 @@ def descendant(is_wanted: Callable[[psutil.Process], bool]) -> psutil.Process:
                     return process
         time.sleep(0.02)
     raise AssertionError("no such process was started")
+
+
+def compiler_script(command: str, first: str = "") -> str:
+    """A script that runs the line `first` before each compile.
+
+    It prints the version itself. Otherwise the judge would take it for a launcher, and start the compiler without it.
+    """
+    version = f'[ "$1" = --version ] && echo "$({command} --version)" && exit'
+    return f'#!/bin/sh\n{version}\n{first}\nexec {command} "$@"\n'

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import shutil
 import signal
+import subprocess
 import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -25,7 +26,7 @@ from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.verdict import judge
-from support.disturbing import descendant
+from support.disturbing import compiler_script, descendant
 from support.machine import require_sandbox
 
 C_ANSWER = '#include <stdio.h>\nint main(void) { puts("1"); }'
@@ -70,13 +71,14 @@ def test_a_program_that_disturbs_itself_fails(opened: OpenJudge, tests: dict[str
 
 def test_toolchain_files_are_locked_and_built_again(opened: OpenJudge, caplog: pytest.LogCaptureFixture) -> None:
     assert all(verdict_on(opened, C_ANSWER, C_PROBLEM).passed for _ in range(4))  # the last has a prestarted process
-    (files,) = own_entries(part_directory("toolchains"))
-    assert not remove_directory(files)
+    entries = list(own_entries(part_directory("toolchains")))  # a compiler behind a script also has a launcher
+    assert entries
+    assert not any(map(remove_directory, entries))
 
-    shutil.rmtree(files.parent)
+    shutil.rmtree(part_directory("toolchains"))
     assert verdict_on(opened, C_ANSWER, C_PROBLEM).passed
-    assert files.is_dir()
-    assert not remove_directory(files)
+    assert all(files.is_dir() for files in entries)
+    assert not any(map(remove_directory, entries))
     assert "slower" not in caplog.text
 
 
@@ -87,7 +89,8 @@ def test_a_broken_compiler_is_an_error_of_the_server(
     require_sandbox()
     tools = tmp_path / "tools" / "bin"
     tools.mkdir(parents=True)
-    scripts = {"gcc": f'#!/bin/sh\nexec {tools}/cc1 "$@"', "cc1": f'#!/bin/sh\nexec {shutil.which("gcc")} "$@"'}
+    cc1 = subprocess.check_output(["/usr/bin/gcc", "-print-prog-name=cc1"], text=True).strip()
+    scripts = {"gcc": compiler_script(f"/usr/bin/gcc -B{tools}/"), "cc1": f'#!/bin/sh\nexec {cc1} "$@"'}
     for name, script in scripts.items():
         (tools / name).write_text(script)
         (tools / name).chmod(0o755)

@@ -20,6 +20,7 @@ from halo_forge.results.schema import Result
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.registry import _LOW_PRIORITY
 from halo_forge.verifiers.python.shipped import START_ZYGOTE
+from support.disturbing import compiler_script
 from support.patience import LONG_S
 
 FIELDS = {
@@ -128,10 +129,8 @@ def test_judge_errors_count_in_nothing_and_are_judged_again(ready: CommandLine) 
     broken = ready.directory / "tools" / "bin"
     broken.mkdir(parents=True)
     for tool in ("g++", "gcc"):  # works for the small program of the start, fails afterwards
-        (broken / tool).write_text(
-            '#!/bin/sh\ngrep -q "std::puts\\|oops\\|return 3" /tmp/main.cpp 2>/dev/null && kill -KILL $$\n'
-            f'exec /usr/bin/{tool} "$@"\n'
-        )
+        dying = 'grep -q "std::puts\\|oops\\|return 3" /tmp/main.cpp 2>/dev/null && kill -KILL $$'
+        (broken / tool).write_text(compiler_script(f"/usr/bin/{tool}", dying))
         (broken / tool).chmod(0o755)
     path = {"PATH": f"{broken}:{os.environ['PATH']}"}
     command = (*RUN, "--samples", "3", "--k", "1", "--output", "x.json")
@@ -145,7 +144,7 @@ def test_judge_errors_count_in_nothing_and_are_judged_again(ready: CommandLine) 
     assert "not judged, 3: g++ was killed, and not by halo-forge" in answer.err
     assert "3 samples could not be judged" in answer.err
     for tool in ("g++", "gcc"):
-        (broken / tool).write_text(f'#!/bin/sh\nexec /usr/bin/{tool} "$@"\n')
+        (broken / tool).write_text(compiler_script(f"/usr/bin/{tool}"))
     answer = ready(*command, env=path)
     assert answer.status == 0, answer.err
     assert ready.json("x.json")["unscored"] == 0

@@ -48,7 +48,8 @@ def _newer_standard(problem: Problem) -> str:
 
 def _second_try(flags: tuple[str, ...], problem: Problem, errors: str) -> tuple[str, ...]:
     if problem.has_fixed_standard and "[-Wnarrowing]" in errors and "-w" not in flags:
-        return ("-w", *flags)  # the tests of named sets were validated with it, and it allows narrowing
+        # The tests of named sets were validated with -w, which allowed narrowing in the GCC of that time.
+        return ("-w", "-Wno-narrowing", *flags)
     if not c.ERROR_IN_SOURCE.search(errors):
         return c.with_libatomic(flags, errors)
 
