@@ -9,6 +9,7 @@ from collections.abc import Generator, Iterator
 import hypothesis
 import pytest
 
+from halo_forge.cli import terminal
 from halo_forge.models.base import gc_paused, limit_openmp_spinning
 from halo_forge.models.remote.services import LOCAL_SERVICES, SERVICES
 from support.fixtures_judging import judges, sandbox
@@ -74,6 +75,13 @@ def no_services_of_the_developer() -> Iterator[None]:
         for service in LOCAL_SERVICES:
             patch.setenv(service.root_variable, f"127.0.0.1:{closed.getsockname()[1]}")
         yield
+
+
+@pytest.fixture(autouse=True)
+def no_consoles_of_other_tests() -> None:
+    """A console decides on colours and width when it is made, and another test may have pretended a terminal."""
+    terminal.out.cache_clear()
+    terminal.err.cache_clear()
 
 
 @pytest.fixture(autouse=True)
