@@ -31,8 +31,8 @@ from machine import cpu_s, measured_on
 from replay_agent import replay
 
 import halo_forge as hf
+from halo_forge.judge.opening import open_judge
 from halo_forge.problems import load_problems
-from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.swe_bench import checkout
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier, Prepared
 from halo_forge.verifiers.config import JudgeConfig

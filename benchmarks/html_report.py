@@ -23,7 +23,7 @@ from pathlib import Path
 from machine import measured_on
 
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.problems.own_files.jsonl import to_stored
+from halo_forge.problems.jsonl import to_stored
 from halo_forge.results.summary import summarize
 from halo_forge.store import RunStore, Times
 from halo_forge.types import FinishReason, Outcome, Problem, Sample, SampleForm, Verdict

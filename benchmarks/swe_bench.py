@@ -21,9 +21,9 @@ from machine import cpu_s
 from halo_forge._util.caching.cache import directory_bytes
 from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError
+from halo_forge.judge.opening import OpenJudge, open_judge
 from halo_forge.problems import load_problems
 from halo_forge.runs.session.inputs import read_ids
-from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.tasks.swe_bench import cache, checkout, script
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier, Prepared
 from halo_forge.types import Sample, SampleForm

@@ -38,7 +38,7 @@ from scipy.stats import fisher_exact
 
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.own_files.jsonl import StoredProblem, to_stored
+from halo_forge.problems.jsonl import StoredProblem, to_stored
 from halo_forge.results.failure_facts import FactCount, count_facts, outline_of
 from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, RunFiles, Times, read_samples_file

@@ -28,9 +28,9 @@ from halo_forge.data.strengthen.inputs import varied_inputs
 from halo_forge.data.strengthen.problem import INPUTS_PER_TEST, Strengthener, most_varied
 from halo_forge.data.strengthen.python import PythonCalls
 from halo_forge.data.strengthen.shapes import Arguments
+from halo_forge.judge.opening import open_judge
 from halo_forge.problems import load_problems
 from halo_forge.problems.sets import mbxp
-from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.verdict import judge

@@ -13,7 +13,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from halo_forge.models.hardware.sizing import this_machine
+from halo_forge.models.transformers.sizing import this_machine
 from halo_forge.models.weights.hub import fetch
 from halo_forge.training.examples.tokenized import write_examples
 from halo_forge.training.job import FIGURES, Job, TrainSettings, prepare_environment

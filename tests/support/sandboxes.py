@@ -19,7 +19,7 @@ from halo_forge.sandbox.confined.sandbox import ConfinedSandbox
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.sandbox.unsafe import UnsafeSandbox
 from halo_forge.types import Execution
-from halo_forge.verifiers.python.shipped import executor
+from halo_forge.verifiers.tools.shipped import executor
 from support.machine import require_sandbox
 
 LIMITS = ResourceLimits(cpu_s=5, memory_mb=256, output_bytes=1 << 20, file_mb=8, tmp_mb=16, processes=32)
@@ -108,8 +108,7 @@ def shared() -> Iterator[Callable[[str], Box]]:
 
 def is_zygote(pid: int) -> bool:
     """Whether this is the outermost process of a zygote."""
-    words = Path(f"/proc/{pid}/cmdline").read_bytes()
-    return b"zygote.forking" in words or b"zygote.confined" in words
+    return b"zygote.forking" in Path(f"/proc/{pid}/cmdline").read_bytes()
 
 
 def lent(shared: Callable[[str], Box], kind: str) -> Iterator[Box]:

@@ -14,8 +14,8 @@ from halo_forge.sandbox.base import Command, Sandbox, Tier
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.types import Execution, Language, Limits, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.python.shipped import executor
 from halo_forge.verifiers.python.verifier import PythonVerifier
+from halo_forge.verifiers.tools.shipped import executor
 from support.machine import require_sandbox
 
 WORLD = """

@@ -17,7 +17,7 @@ def _names_from(function: str) -> Callable[[], list[str]]:
 
 
 agent_programs = _names_from("halo_forge.solvers.program.definition:shipped_programs")
-models = _names_in("halo_forge.models.weights.built_in:MODELS")
+models = _names_in("halo_forge.models.built_in:MODELS")
 protocols = _names_in("halo_forge.answers.protocols:PROTOCOLS")
 reasoning_efforts = _names_in("halo_forge.models.base:REASONING_EFFORTS")
 sandboxes = _names_in("halo_forge.sandbox.base:SANDBOX_NAMES")

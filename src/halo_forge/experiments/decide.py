@@ -46,7 +46,7 @@ from halo_forge.report.content.agent_text import is_agent
 from halo_forge.report.content.numbers import format_points
 from halo_forge.report.terminal.decision import to_json
 from halo_forge.results import load_results
-from halo_forge.results.reading.result_file import starts_like_result
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.revisions import (
     describe_judges,
     has_other_revision,

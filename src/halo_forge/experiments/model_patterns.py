@@ -10,7 +10,7 @@ from typing import Any
 from halo_forge.errors import ModelError, first_few
 from halo_forge.models.remote.connecting.address import parse_address, service_of
 from halo_forge.models.remote.connecting.credentials import parse_headers
-from halo_forge.models.remote.connecting.keys import Recipient
+from halo_forge.models.remote.keys import Recipient
 
 _MAX_SHOWN_MODELS = 10
 

@@ -21,9 +21,9 @@ from halo_forge._util.readers.loader_names import without_function
 from halo_forge.errors import MISSING_PROMPTS, UserError, did_you_mean, quote, quote_path
 from halo_forge.experiments.model_patterns import matching_models
 from halo_forge.host import local_path
+from halo_forge.models.built_in import MODELS
 from halo_forge.models.registry import AUTO, find_model
 from halo_forge.models.remote.connecting.address import as_short_name, as_url, service_of
-from halo_forge.models.weights.built_in import MODELS
 from halo_forge.models.weights.directories import model_directory
 from halo_forge.problems import registry
 from halo_forge.problems.sets.benchmarks import BENCHMARKS

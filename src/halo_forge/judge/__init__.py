@@ -3,6 +3,7 @@
 ``Judge()(answer, tests="assert add(1, 2) == 3").passed`` says whether an answer is right.
 
 Answers are judged in a separate process (`halo_forge.judge.process`), which is started when it is first needed.
+All judging, that of the commands too, starts in `opening`.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from halo_forge.verifiers.feedback import feedback
 
 OFFERED = """
     client cluster.connect cluster.episodes cluster.node cluster.ray_process helpers hosts.capacity hosts.host
-    hosts.local hosts.placing workspace
+    hosts.local hosts.placing opening workspace
 """
 
 _END_TIMEOUT_S = 10.0  # how long `close` waits for the judging process before killing it

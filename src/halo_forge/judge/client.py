@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from halo_forge._util.processes.remote import ChildConnection, start_connected
 from halo_forge.errors import HaloForgeError, JudgeError, UserError, require_linux
-from halo_forge.problems.storage.spill import Tests, size_of_tests
+from halo_forge.problems.spill import Tests, size_of_tests
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import UserError, stop_if_cancelled
 from halo_forge.judge.client import JudgingClient
-from halo_forge.problems.storage.spill import size_of_tests
+from halo_forge.problems.spill import size_of_tests
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier

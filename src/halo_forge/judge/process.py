@@ -19,9 +19,9 @@ from multiprocessing.connection import Connection
 from halo_forge.errors import Cancelled, HaloForgeError
 from halo_forge.judge.client import Answer, default_workers
 from halo_forge.judge.helpers import HelpedVerifier
-from halo_forge.problems.storage.spill import Tests
+from halo_forge.judge.opening import OpenJudge, open_judge
+from halo_forge.problems.spill import Tests
 from halo_forge.sandbox.base import ThreadCancel
-from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.types import Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.verdict import judge

@@ -34,8 +34,8 @@ class Workspace(workspace.Workspace):
     ) -> None:
         require_linux()
         from halo_forge.tasks.dependencies.python.environment import named_environment
-        from halo_forge.verifiers.python.interpreter import find_interpreter, own_interpreter  # needs Linux
         from halo_forge.verifiers.registry import shell_tools
+        from halo_forge.verifiers.tools.interpreter import find_interpreter, own_interpreter  # needs Linux
 
         path = None if python is None else arguments.path_name("python", python)
         with reword_options_in_errors({"python": "python"}):

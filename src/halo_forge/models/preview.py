@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from halo_forge.models import built_in
 from halo_forge.models.base import Engine, Sampler, capabilities, runs_on_this_cpu
 from halo_forge.models.hardware.layout import Layout
 from halo_forge.models.registry import ENGINES, SERVER, ModelSource
-from halo_forge.models.weights import built_in, hub
+from halo_forge.models.weights import hub
 from halo_forge.models.weights.directories import resolve
 from halo_forge.types.plan import Download, EnginePlan
 

@@ -8,7 +8,8 @@ so users of a `ProblemSet` need not repeat it.
 Nothing here judges code. The only code that is run is a loader whose path the caller gives.
 
 - `sets` has the named sets, and `datasets` the layouts of training sets. `storage` downloads and caches them.
-- `own_files` reads a user's file, and `cases` infers what its cases mean. `checks` finds what is wrong with a set.
+- `jsonl` is our own format, and `rows` reads a row of any format. `own_files` reads a user's folders and loaders.
+- `records` reads the parts of a row, and `cases` infers what its cases mean. `checks` finds what is wrong with a set.
 - `projects`, `kattis` and `exercism` read problems that are folders, and `samples` reads existing answers.
 """
 
@@ -19,16 +20,15 @@ from dataclasses import replace
 from functools import partial
 
 from halo_forge.problems.base import ProblemSet, load_selected
-from halo_forge.problems.own_files.keys import Keys
+from halo_forge.problems.records.keys import Keys
 from halo_forge.problems.selection import Selection
 
 OFFERED = """
-    base cases.habits checks.fingerprints checks.set_warnings checks.shown_tests datasets.judging datasets.unpack
-    exercism.polyglot exercism.tracks ground_truth ids own_files.code_prompts own_files.fields own_files.gaps
-    own_files.jsonl own_files.keys own_files.loaders projects.commits projects.masked_functions projects.objects
-    projects.tree references registry rows samples samples.formats selection sets.benchmarks sets.composed
-    sets.easy_go sets.humaneval sets.infilling sets.long_context sets.mbxp sets.swe_bench storage.hub
-    storage.prepared storage.spill task_edits wire
+    base cases.habits checks.fingerprints checks.set_warnings checks.shown_tests exercism.polyglot exercism.tracks
+    ground_truth ids jsonl own_files.loaders projects.commits projects.masked_functions projects.objects projects.tree
+    records.code_prompts records.fields records.gaps records.judging records.keys records.unpack references registry
+    rows samples samples.formats selection sets.benchmarks sets.composed sets.easy_go sets.humaneval sets.infilling
+    sets.long_context sets.mbxp sets.swe_bench spill storage.hub storage.prepared task_edits wire
 """
 
 __all__ = ["ProblemSet", "load_problems", "problem_set_names"]

@@ -17,10 +17,10 @@ from halo_forge._util.readers.files import Record, Source, reject_nan
 from halo_forge.errors import ProblemFileError, closest, pluralise, quote
 from halo_forge.problems.checks.findings import FileFinding, FindingCollector, caveats_of
 from halo_forge.problems.ids import IdIndex, WantedIds, positional_id
-from halo_forge.problems.own_files.characters import escape_invalid_characters, may_have_invalid_characters
-from halo_forge.problems.own_files.reading import Reading
+from halo_forge.problems.records.characters import escape_invalid_characters, may_have_invalid_characters
+from halo_forge.problems.records.reading import Reading
 from halo_forge.problems.selection import ALL, Selection, Selector
-from halo_forge.problems.storage.spill import Spill, size_of_tests
+from halo_forge.problems.spill import Spill, size_of_tests
 from halo_forge.types import Caveat, JSONObject, Limits, Problem
 from halo_forge.types.plan import Download
 

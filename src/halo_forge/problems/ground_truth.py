@@ -18,8 +18,8 @@ import msgspec
 from halo_forge._util import python_syntax
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import ProblemFileError, convert_errors
-from halo_forge.problems.datasets.unpack import Unreadable, decode_value
-from halo_forge.problems.own_files import jsonl
+from halo_forge.problems import jsonl
+from halo_forge.problems.records.unpack import Unreadable, decode_value
 from halo_forge.types import Checker, JSONObject, Language, Limits, Problem, SampleForm, TestStyle
 from halo_forge.types.languages import NAMES
 from halo_forge.types.problem import OtherReading

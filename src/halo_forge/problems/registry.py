@@ -22,14 +22,14 @@ from typing import Any
 from halo_forge._util.readers.files import Record, Source, is_of_a_run, open_file, read_records, stem
 from halo_forge._util.readers.loader_names import is_loader, without_function
 from halo_forge.errors import ProblemFileError, UserError, convert_errors, quote, quote_path
-from halo_forge.problems import exercism, kattis, rows
+from halo_forge.problems import exercism, jsonl, kattis, rows
 from halo_forge.problems.base import Format, ProblemSet, UnreadableRows, build_set
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.own_files import exact, folders, jsonl
-from halo_forge.problems.own_files.keys import NO_KEYS, Keys, keys_of, likely_key
+from halo_forge.problems.own_files import exact, folders
 from halo_forge.problems.own_files.loaders import folders_in_name, open_loader, starter_loader
 from halo_forge.problems.own_files.nested import unnested
-from halo_forge.problems.own_files.reading import REFERENCE_WORDS, Reading
+from halo_forge.problems.records.keys import NO_KEYS, Keys, keys_of, likely_key
+from halo_forge.problems.records.reading import REFERENCE_WORDS, Reading
 from halo_forge.problems.selection import ALL, Selection
 from halo_forge.problems.sets import (
     composed,

@@ -1,6 +1,6 @@
 """Converts a row to a problem. Files, the hub, `halo_forge.Judge`, the rewards and the server all use this.
 
-A row has halo-forge's own keys (`problems.own_files.jsonl`), those of a benchmark, or those of a data set for training
+A row has halo-forge's own keys (`problems.jsonl`), those of a benchmark, or those of a data set for training
 (`halo_forge.problems.datasets`). A row that seems to hold tests is never judged by compiling alone.
 """
 
@@ -15,6 +15,7 @@ from typing import Any
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import UserError, quote
+from halo_forge.problems import jsonl
 from halo_forge.problems.base import Format, read_problem
 from halo_forge.problems.cases.assertions import as_assertion, called_name
 from halo_forge.problems.checks.findings import (
@@ -27,13 +28,12 @@ from halo_forge.problems.checks.findings import (
 from halo_forge.problems.datasets import convert
 from halo_forge.problems.datasets.encodings import holds_tests, with_operations_as_input
 from halo_forge.problems.datasets.shapes import DEFAULT_SHAPE, SHAPES, Shape, first_value, is_for_a_trainer, shape_of
-from halo_forge.problems.datasets.unpack import Unreadable, decode_value, is_source, to_plain
-from halo_forge.problems.own_files import jsonl
-from halo_forge.problems.own_files.code_prompts import code_in_message
-from halo_forge.problems.own_files.fields import is_prose
-from halo_forge.problems.own_files.gaps import prefix_as_prompt
-from halo_forge.problems.own_files.keys import FUNCTION_KEYS, Keys
-from halo_forge.problems.own_files.reading import Reading
+from halo_forge.problems.records.code_prompts import code_in_message
+from halo_forge.problems.records.fields import is_prose
+from halo_forge.problems.records.gaps import prefix_as_prompt
+from halo_forge.problems.records.keys import FUNCTION_KEYS, Keys
+from halo_forge.problems.records.reading import Reading
+from halo_forge.problems.records.unpack import Unreadable, decode_value, is_source, to_plain
 from halo_forge.problems.sets import bigcodebench, evalplus, humaneval, livecodebench, mbpp, mbxp, multipl_e, swe_bench
 from halo_forge.problems.storage.recent_rows import RecentRows
 from halo_forge.types import JSONObject, Limits, Problem, TestStyle

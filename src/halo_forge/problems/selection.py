@@ -13,7 +13,7 @@ from datetime import UTC, date, datetime
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import ProblemFileError, quote
-from halo_forge.problems.own_files.keys import NO_KEYS, Keys
+from halo_forge.problems.records.keys import NO_KEYS, Keys
 
 # The date keys of LiveCodeBench, LeetCodeDataset, Codeforces, and the sets that are made from a repository.
 _CONTEST_KEYS = ("contest_date", "estimated_date", "contest_start")

@@ -11,6 +11,5 @@ OFFERED = """
     content.agent_text content.caveat_text content.numbers content.plan_text content.raft_text content.ranking_text
     content.training_plan_text files.atif files.comparison_formats files.figures files.table_formats html notebook
     terminal.comparison terminal.console terminal.decision terminal.progress terminal.raft terminal.result
-    terminal.samples tracking.base tracking.logged tracking.post tracking.record view.catalogue view.server
-    view.site
+    terminal.samples tracking.base tracking.logged tracking.post tracking.record view.catalogue view.server view.site
 """

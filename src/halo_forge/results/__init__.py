@@ -1,4 +1,6 @@
-"""Computes results from judged samples, and reads results from files. `schema` defines `Result` and its file.
+"""Computes results from judged samples, and reads results from files.
+
+`schema` defines `Result` and its file, and `result_file` parses that.
 
 Computing: `summary` builds a result, `tries` adds the later tries, and `hardware` measures memory and energy. `caveats`
 finds reasons why a score may not reflect the model's skill.
@@ -14,10 +16,9 @@ from halo_forge.results.reading.find import load_results
 
 OFFERED = """
     caveats.common_failure caveats.finding caveats.token_limits failure_facts hardware.devices hardware.figures
-    hardware.reserved hardware.sampler hardware.session near_misses other_tools other_tools.harbor
-    other_tools.trials raft_run reading.companion_files reading.find reading.inspecting reading.newer_edits
-    reading.result_file reading.unfinished reading.unjudged revisions schema shortening stages summary swe_bench
-    tries
+    hardware.reserved hardware.sampler hardware.session near_misses other_tools other_tools.harbor other_tools.trials
+    raft_run reading.companion_files reading.find reading.inspecting reading.newer_edits reading.unfinished
+    reading.unjudged result_file revisions schema shortening stages summary swe_bench tries
 """
 
 __all__ = ["evidence_of", "load_results"]

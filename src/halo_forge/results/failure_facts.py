@@ -14,7 +14,7 @@ from enum import StrEnum
 from itertools import zip_longest
 
 from halo_forge._util.text import NO_NETWORK
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.problems.references import changed_files
 from halo_forge.types import Outcome, Sample, SampleForm, Verdict
 from halo_forge.types.episode import Call, Ending, Step

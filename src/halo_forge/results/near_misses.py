@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from halo_forge.errors import ResultFileError
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.failure_facts import failed_tests, failure_messages
 from halo_forge.results.reading.companion_files import files_of_result, scope_of, stored_problems
 from halo_forge.results.reading.unfinished import is_running

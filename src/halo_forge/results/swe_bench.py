@@ -11,7 +11,7 @@ from pathlib import Path
 from halo_forge._util.privacy import without_home
 from halo_forge._util.readers.files import Source, open_file, read_text, stem
 from halo_forge.errors import ResultFileError, pluralise, quote_path
-from halo_forge.results.reading.result_file import is_problem_id, parse_object
+from halo_forge.results.result_file import is_problem_id, parse_object
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.record import ModelRecord, RunRecord

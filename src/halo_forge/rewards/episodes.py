@@ -19,7 +19,7 @@ from typing import Any
 
 from halo_forge.answers.extract import extract_code, extract_program
 from halo_forge.answers.extract.completions import is_chat_answer
-from halo_forge.problems.own_files.code_prompts import code_at_end
+from halo_forge.problems.records.code_prompts import code_at_end
 from halo_forge.types import Language, Problem, Sample, SampleForm, Turn, thinking
 
 Text = str | Sequence[Mapping[str, Any]]

@@ -14,6 +14,6 @@ OFFERED = """
     from_model.episodes from_model.learned from_model.model_plan from_model.model_request from_model.opening_notes
     from_model.overlay from_model.solvers merge policy resuming.digests resuming.earlier_versions resuming.resume
     resuming.reuse resuming.stored_run session.costs session.dependencies session.failing_references
-    session.former_names session.inputs session.judging session.outputs session.publish session.stubs
-    session.time_limit spec updating
+    session.former_names session.inputs session.judging session.outputs session.publish session.stubs session.time_limit
+    spec updating
 """

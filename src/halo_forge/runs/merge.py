@@ -18,9 +18,9 @@ from halo_forge.metrics import Metric
 from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.own_files.jsonl import StoredProblem
-from halo_forge.problems.own_files.keys import Keys
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.problems.own_files.loaders import refuse_stored_loader
+from halo_forge.problems.records.keys import Keys
 from halo_forge.results import load_results
 from halo_forge.results.caveats.finding import with_problem_count
 from halo_forge.results.hardware.session import encode_session

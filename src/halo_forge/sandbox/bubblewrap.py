@@ -51,9 +51,9 @@ from halo_forge.sandbox.environment import (
 from halo_forge.sandbox.seccomp import database_filter_program, filter_program
 from halo_forge.sandbox.spawned import MARK, Guard, OutputStream, SpawnedProcess, become_subreaper, status_number
 from halo_forge.sandbox.supervise import Gauge, supervise
-from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed, spawn_zygote
-from halo_forge.sandbox.zygote.job import ForkedProcess, ZygotePool
 from halo_forge.sandbox.zygote.process_calls import HOST_NAME
+from halo_forge.sandbox.zygote_host import NoZygotes, RunningZygote, ZygoteFailed, spawn_zygote
+from halo_forge.sandbox.zygote_job import ForkedProcess, ZygotePool
 from halo_forge.types import Execution
 
 _log = logging.getLogger(__name__)

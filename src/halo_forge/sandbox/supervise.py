@@ -28,7 +28,7 @@ from halo_forge.sandbox.base import UNLIMITED_S, WORKDIR, Command
 from halo_forge.sandbox.environment import input_file, judge_errors, pipe
 from halo_forge.sandbox.shortage import MachineWatch
 from halo_forge.sandbox.spawned import OutputStream, SpawnedProcess
-from halo_forge.sandbox.zygote.job import ForkedProcess
+from halo_forge.sandbox.zygote_job import ForkedProcess
 from halo_forge.types import Execution, KilledBy
 
 _MEASURE_EVERY_S = 0.05

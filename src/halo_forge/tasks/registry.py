@@ -11,8 +11,8 @@ from halo_forge.tasks.commit import task as commit
 from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.tasks.function import task as function
 from halo_forge.tasks.project import task as project
+from halo_forge.tasks.project.used_tools import naming_commands, versions_used
 from halo_forge.tasks.swe_bench import task as swe_bench
-from halo_forge.tasks.used_tools import naming_commands, versions_used
 from halo_forge.types import Language, Problem, Sample, Verdict
 from halo_forge.types.events import Listener
 from halo_forge.types.plan import Download

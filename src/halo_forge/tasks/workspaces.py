@@ -18,8 +18,8 @@ from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.types import Problem
 from halo_forge.types.project import Tree
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.python.interpreter import Interpreter
 from halo_forge.verifiers.registry import shell_tools
+from halo_forge.verifiers.tools.interpreter import Interpreter
 
 _DISK_MB = 4096
 _MIN_MEMORY_MB = 4096

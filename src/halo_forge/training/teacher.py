@@ -20,7 +20,7 @@ from halo_forge.models.controls import CONTROLS
 from halo_forge.models.hardware.cards import GpuChoice
 from halo_forge.models.registry import ENGINES, TORCH_ENGINES, EngineRequest, check_request
 from halo_forge.models.remote.connecting.address import as_url
-from halo_forge.models.remote.connecting.keys import check_keys
+from halo_forge.models.remote.keys import check_keys
 from halo_forge.runs.fields import several
 from halo_forge.runs.session.costs import require_server
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings

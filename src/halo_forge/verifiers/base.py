@@ -13,8 +13,8 @@ from typing import Protocol
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox
 from halo_forge.types import Execution, KilledBy, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.config import VerdictSettings
-from halo_forge.verifiers.python.interpreter import Interpreter, own_interpreter
-from halo_forge.verifiers.python.shipped import executor
+from halo_forge.verifiers.tools.interpreter import Interpreter, own_interpreter
+from halo_forge.verifiers.tools.shipped import executor
 
 SIGKILL = 9
 SIGXCPU = 24

@@ -39,7 +39,7 @@ VERDICT_SETTINGS = tuple(item.name for item in fields(VerdictSettings))
 
 @dataclass(frozen=True, kw_only=True)
 class JudgeConfig(VerdictSettings):
-    """Everything that `halo_forge.tasks.opening.open_judge` needs. Pass the object, not single fields.
+    """Everything that `halo_forge.judge.opening.open_judge` needs. Pass the object, not single fields.
 
     Attributes:
         limits: the limits for problems that have none of their own.

@@ -18,7 +18,7 @@ from halo_forge.types import Execution, JSONObject, Language, Outcome, Problem, 
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure
 from halo_forge.verifiers.frameworks.messages import missing_names
-from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.tools.interpreter import Interpreter
 from halo_forge.verifiers.tools.shell import ShellTools, is_hidden_from
 
 NAME = "custom"

@@ -20,9 +20,9 @@ from halo_forge._util.caching.cache import own_entries, part_directory, remove_d
 from halo_forge.integrations.serve.app import JudgeServer
 from halo_forge.integrations.serve.programs import ProgramRunner
 from halo_forge.judge import Judge
+from halo_forge.judge.opening import OpenJudge, open_judge
 from halo_forge.problems.rows import read_row
 from halo_forge.sandbox.base import Tier
-from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.verdict import judge

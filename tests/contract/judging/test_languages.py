@@ -7,7 +7,7 @@ import pytest
 
 from halo_forge.answers.extract import labelled_language
 from halo_forge.data.from_repo.commits.change import LEXERS
-from halo_forge.problems.own_files.code_prompts import requested_unknown_language
+from halo_forge.problems.records.code_prompts import requested_unknown_language
 from halo_forge.problems.registry import load_rows
 from halo_forge.training.exporting.rows import _completed_program
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm

@@ -18,7 +18,7 @@ from halo_forge.sandbox.base import Sandbox
 from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Limits, Outcome, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, Verifier
-from halo_forge.verifiers.python.interpreter import find_interpreter
+from halo_forge.verifiers.tools.interpreter import find_interpreter
 from halo_forge.verifiers.verdict import judge
 from support.environments import add_pytest, make_environment
 

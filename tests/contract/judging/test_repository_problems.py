@@ -19,8 +19,8 @@ from halo_forge.types import Limits, Outcome, Problem, Sample, Turn, Verdict
 from halo_forge.types.project import PLACEHOLDER
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.feedback import feedback
-from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
+from halo_forge.verifiers.tools.interpreter import find_interpreter
 from halo_forge.verifiers.verdict import judge
 from support.machine import require_sandbox
 from support.repositories import FILES, SECRET, Shop, make_shop, write_files

@@ -71,7 +71,7 @@ print(proc.children(os.getpid()))
 ASKED = """import contextlib, os, signal, threading, time
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
-from halo_forge.sandbox.zygote.host import RunningZygote
+from halo_forge.sandbox.zygote_host import RunningZygote
 from halo_forge.types import Case, Language, Limits, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.verifier import PythonVerifier

@@ -16,7 +16,7 @@ import pytest
 from e2e.agents.test_swe_bench import SCORE, verdicts
 from e2e.conftest import CommandLine
 from e2e.machines.test_cluster import judge_server
-from halo_forge.tasks.opening import open_judge
+from halo_forge.judge.opening import open_judge
 from halo_forge.tasks.swe_bench.checkout import InstanceTools
 from halo_forge.tasks.swe_bench.environments import LEFT_OUT_FILE, InstanceEnvironment
 from halo_forge.tasks.swe_bench.recipes import Pins, read_pins

@@ -6,7 +6,7 @@ import signal
 import socket
 import sys
 
-_MODULES = ("halo_forge", "halo_forge.runs.child", "halo_forge.training.trainer", "halo_forge.models.replicas.child")
+_MODULES = ("halo_forge", "halo_forge.runs.child", "halo_forge.training.trainer", "halo_forge.models.replica_child")
 
 
 def _hand_over(command: list[str]) -> None:

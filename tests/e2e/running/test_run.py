@@ -19,7 +19,7 @@ from e2e.conftest import HALO_FORGE, HANG_S, CommandLine
 from halo_forge.results.schema import Result
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.registry import _LOW_PRIORITY
-from halo_forge.verifiers.python.shipped import START_ZYGOTE
+from halo_forge.verifiers.tools.shipped import START_ZYGOTE
 from support.disturbing import compiler_script
 from support.patience import LONG_S
 

@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge._util.readers.files import MULTILINE_JSON_MESSAGE, Source, read_items
 from halo_forge.errors import UserError
-from halo_forge.results.reading.result_file import parse_object
+from halo_forge.results.result_file import parse_object
 
 SOURCE = Source("f.json", UserError)
 

@@ -13,7 +13,7 @@ import pytest
 
 from halo_forge.errors import ProblemFileError, SampleFileError
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.problems.own_files.fields import is_prose
+from halo_forge.problems.records.fields import is_prose
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Case, SampleForm
 from support.problem_files import write

@@ -14,9 +14,9 @@ import pytest
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models import registry
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.default_sampling import with_model_sampling
 from halo_forge.models.registry import EngineRequest, ModelSource, find_model
 from halo_forge.models.scripted import ScriptedSampler
-from halo_forge.models.weights.defaults import with_model_sampling
 from halo_forge.runs.from_model.early_warning import warn_on_truncated_thinking
 from halo_forge.runs.spec import RunSettings
 from halo_forge.solvers.single import open_sampler

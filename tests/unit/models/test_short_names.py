@@ -11,8 +11,8 @@ from halo_forge.errors import ModelError
 from halo_forge.experiments.suite_file import read_suite, suite_of
 from halo_forge.models.registry import find_model
 from halo_forge.models.remote.connecting.address import parse_address
-from halo_forge.models.remote.connecting.keys import Recipient, check_keys
 from halo_forge.models.remote.discovery.listed_prices import published_prices
+from halo_forge.models.remote.keys import Recipient, check_keys
 from halo_forge.models.remote.services import SERVICES
 from halo_forge.models.remote.spelling import spelling_advice
 from support.local_ollama import Model, Ollama

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.problems.own_files.characters import escape_invalid_characters
+from halo_forge.problems.records.characters import escape_invalid_characters
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, SampleForm
 from halo_forge.verifiers.verdict import judge
 from support.judging import Judges, missing_tools

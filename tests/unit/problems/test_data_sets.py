@@ -18,7 +18,7 @@ import pytest
 from halo_forge import Judge
 from halo_forge.errors import ProblemFileError, UserError
 from halo_forge.problems import load_problems
-from halo_forge.problems.datasets.pickles import plain_data
+from halo_forge.problems.records.pickles import plain_data
 from halo_forge.problems.rows import has_tests, read_row, row_of
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Language, LimitOverrides, Outcome

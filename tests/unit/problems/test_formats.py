@@ -264,7 +264,7 @@ class TestLiveCodeBench:
         assert not (tmp_path / "touched").exists()
 
     def test_a_bomb_is_refused(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr("halo_forge.problems.datasets.unpack.MAX_UNPACKED_BYTES", 1000)
+        monkeypatch.setattr("halo_forge.problems.records.unpack.MAX_UNPACKED_BYTES", 1000)
         packed = base64.b64encode(zlib.compress(pickle.dumps("[" + " " * 1000 + "]"))).decode()
         path = write(tmp_path / "p.jsonl", {**LCB, "private_test_cases": packed})
         with pytest.raises(ProblemFileError, match="'private_test_cases' is neither JSON nor a zipped pickle"):

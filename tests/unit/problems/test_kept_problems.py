@@ -6,7 +6,7 @@ import pytest
 
 from halo_forge._util.truncate import CUT, truncate
 from halo_forge.problems import load_problems
-from halo_forge.problems.own_files.jsonl import StoredProblem, to_stored
+from halo_forge.problems.jsonl import StoredProblem, to_stored
 from halo_forge.store.lines import decode_as, encode_line
 from halo_forge.types import Case, Language, Problem
 

@@ -15,9 +15,8 @@ from pyarrow import parquet
 
 from halo_forge._util.caching.lru import LruCache
 from halo_forge.errors import ProblemFileError
-from halo_forge.problems import base, load_problems
+from halo_forge.problems import base, load_problems, spill
 from halo_forge.problems.samples import read_samples
-from halo_forge.problems.storage import spill
 from halo_forge.types import Problem
 from support.problem_files import write
 

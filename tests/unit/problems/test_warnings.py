@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.problems.own_files.jsonl import ProblemRecord
+from halo_forge.problems.jsonl import ProblemRecord
 from halo_forge.types import Caveat
 from support.problem_files import write
 

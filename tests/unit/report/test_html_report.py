@@ -18,7 +18,7 @@ from halo_forge._util.truncate import CUT, LEFT_OUT
 from halo_forge.comparison import Requirement, Rule
 from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.types import Comparison
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.content.chart_data import curves, outcome_bars
 from halo_forge.report.html import to_html
 from halo_forge.report.html.charts import line_chart, outcome_chart, pass_at_k_chart

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import halo_forge as hf
-from halo_forge.problems.own_files.jsonl import StoredProblem, to_stored
+from halo_forge.problems.jsonl import StoredProblem, to_stored
 from halo_forge.problems.references import changed_files
 from halo_forge.report.terminal.console import TextConsole
 from halo_forge.report.terminal.result import render

@@ -7,7 +7,7 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from halo_forge.problems.own_files.jsonl import StoredProblem, to_stored
+from halo_forge.problems.jsonl import StoredProblem, to_stored
 from halo_forge.problems.projects.commits import commit_project
 from halo_forge.report.terminal.review import Review
 from halo_forge.results.near_misses import NearMiss, _distance, _near_miss

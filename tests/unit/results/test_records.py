@@ -12,7 +12,7 @@ from halo_forge.cli.commands.benchmark import ReportOptions
 from halo_forge.cli.handlers.report import files_of, report_results
 from halo_forge.comparison import tabulate
 from halo_forge.errors import ResultFileError, UserError
-from halo_forge.problems.own_files.jsonl import to_stored
+from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.files.atif import episodes_of
 from halo_forge.report.terminal.samples import ProblemView
 from halo_forge.report.view.reader import RunReader

@@ -13,7 +13,7 @@ import pytest
 from halo_forge.comparison import Comparison, GateOutcome, Rule, tabulate
 from halo_forge.errors import ResultFileError, UserError
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.own_files.jsonl import to_stored
+from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.content.tries_text import gain_lines
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.view.catalogue import Catalogue

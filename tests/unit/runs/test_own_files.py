@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.problems.own_files.code_prompts import requested_unknown_language
+from halo_forge.problems.records.code_prompts import requested_unknown_language
 from halo_forge.results.schema import Result
 from support.running import RIGHT, WRONG, change_problems, passes, problem, refusal, run, write_answers, write_lines
 

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from halo_forge.errors import JudgeError, UserError
-from halo_forge.tasks.opening import open_judge
+from halo_forge.judge.opening import open_judge
 from halo_forge.tasks.swe_bench import archives, cache, clones, costs, set_up, verifier
 from halo_forge.tasks.swe_bench.environments import InstanceEnvironment
 from halo_forge.tasks.swe_bench.recipes import Pins, Recipe

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import Cancelled, ModelError, StoreError, UserError
+from halo_forge.models.built_in import BuiltInModel
 from halo_forge.models.hardware.layout import Card, Machine
 from halo_forge.models.prompts.prompt_style import record_style
 from halo_forge.models.registry import ModelSource, find_model
-from halo_forge.models.weights.built_in import BuiltInModel
 from halo_forge.models.weights.directories import model_directory, resolve
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.session import inputs

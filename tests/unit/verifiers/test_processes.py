@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.problems.datasets.judging import keys_for_file
 from halo_forge.problems.ground_truth import ground_truth_of
+from halo_forge.problems.records.judging import keys_for_file
 from halo_forge.problems.rows import read_row
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.spec import RunSpec

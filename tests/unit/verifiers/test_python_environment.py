@@ -15,8 +15,8 @@ from halo_forge.results.caveats.symptoms import Symptoms
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.types import Case, Framework, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.python.interpreter import Interpreter, find_interpreter
 from halo_forge.verifiers.python.verifier import PythonVerifier
+from halo_forge.verifiers.tools.interpreter import Interpreter, find_interpreter
 from support.environments import add_installed, make_environment
 
 pytestmark = pytest.mark.slow  # real environments

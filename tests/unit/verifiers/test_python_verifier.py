@@ -11,8 +11,8 @@ from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import Command, Sandbox
 from halo_forge.types import Case, Execution, KilledBy, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.python.shipped import START
 from halo_forge.verifiers.python.verifier import PythonVerifier
+from halo_forge.verifiers.tools.shipped import START
 
 STANDS_STILL = "import time; time.sleep(60)"
 

@@ -10,14 +10,14 @@ from types import CodeType
 
 import halo_forge
 from halo_forge.verifiers.inside.packages import Packages
-from halo_forge.verifiers.python.shipped import pytest_packages
+from halo_forge.verifiers.tools.shipped import pytest_packages
 
 SOURCES = Path(halo_forge.__file__).parents[1]
 WITHOUT_PYTEST = """
 import sys
 sys.path.insert(0, sys.argv[1])
 from halo_forge.errors import JudgeError
-from halo_forge.verifiers.python.shipped import pytest_packages
+from halo_forge.verifiers.tools.shipped import pytest_packages
 try:
     pytest_packages()
 except JudgeError as error:

@@ -2,7 +2,7 @@
 
 The header is the row with the most expected column names (`Source.columns`), ignoring case and spaces. Rows above it
 are titles. An empty cell is a missing key. Cells are text and stay text: ``007`` is never a number. Where a
-format needs a number or a list, `halo_forge.problems.own_files.fields.checked` parses it from the text.
+format needs a number or a list, `halo_forge.problems.records.fields.checked` parses it from the text.
 """
 
 from __future__ import annotations

@@ -17,8 +17,8 @@ from halo_forge.host import shell_quote
 from halo_forge.models.registry import AUTO, find_model
 from halo_forge.models.remote.connecting.address import Address, parse_address
 from halo_forge.models.remote.connecting.credentials import Credentials
-from halo_forge.models.remote.connecting.keys import check_keys
 from halo_forge.models.remote.discovery.local_models import models_at
+from halo_forge.models.remote.keys import check_keys
 from halo_forge.models.remote.services import SERVICES, named_service
 from halo_forge.problems import registry
 from halo_forge.problems.storage import hub

@@ -12,7 +12,7 @@ from halo_forge.cli.terminal import note
 from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError
-from halo_forge.results.reading.result_file import is_comparison
+from halo_forge.results.result_file import is_comparison
 from halo_forge.runs.fields import parse_ks, parse_metrics
 from halo_forge.runs.session.outputs import file_or_in_folder, page_output, validate_figures_folder, write_file
 from halo_forge.store.files import RunFiles

@@ -15,7 +15,7 @@ from halo_forge.errors import UserError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import ProblemSet, load_problems, problem_set_names
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.own_files.gaps import prompt_for_display
+from halo_forge.problems.records.gaps import prompt_for_display
 from halo_forge.problems.sets import infilling, swe_bench
 from halo_forge.problems.sets.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.report.terminal.result import plain_table

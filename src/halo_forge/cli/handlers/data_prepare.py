@@ -14,6 +14,7 @@ from halo_forge.cli.handlers.data_check import load_chosen
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import JudgeError, ToolchainError, pluralise, stop_if_cancelled
+from halo_forge.judge.opening import OpenJudge, open_judge
 from halo_forge.report.terminal.progress import Display
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.session.dependencies import mark_unjudgeable
@@ -22,7 +23,6 @@ from halo_forge.tasks.base import NeedsSetUp
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.tasks.image_needs import require_tools
-from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.tasks.registry import Tasks
 from halo_forge.tasks.swe_bench import cache as instance_cache
 from halo_forge.types import Problem

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from halo_forge._util import python_syntax
-from halo_forge.problems.own_files.code_prompts import parse_python
+from halo_forge.problems.records.code_prompts import parse_python
 from halo_forge.types import Problem
 
 _LONGEST_CONSTANT = 1 << 20  # characters

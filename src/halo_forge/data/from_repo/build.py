@@ -23,14 +23,14 @@ from halo_forge.data.from_repo.screening import LeftOut, Reason, Screening
 from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.data.from_repo.survey import Survey, survey
 from halo_forge.errors import HOW_TO_RESUME, Cancelled, StoreError, UserError
+from halo_forge.judge.opening import open_judge
 from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
 from halo_forge.tasks.function.jobs import Checkout, is_test
 from halo_forge.tasks.function.origins import remember, restorer
 from halo_forge.tasks.function.verifier import project_and_function
-from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject, Language, Problem
 from halo_forge.types.events import Counted, Done, Listener, Note
-from halo_forge.verifiers.python.interpreter import find_interpreter
+from halo_forge.verifiers.tools.interpreter import find_interpreter
 
 
 def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) -> RepositorySet:

@@ -20,7 +20,7 @@ from platformdirs import user_cache_path, user_config_path
 
 from halo_forge.data.from_repo.history import History
 from halo_forge.host import container_host
-from halo_forge.verifiers.python.interpreter import is_for_another_system
+from halo_forge.verifiers.tools.interpreter import is_for_another_system
 
 _VENV_NAMES = (".venv", "venv", "env")
 _CONDA_NAME = re.compile(r"^name:\s*[\"']?([\w.-]+)", re.MULTILINE)  # "name: shop" in environment.yml

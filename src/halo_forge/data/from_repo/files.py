@@ -13,9 +13,9 @@ from halo_forge.problems.projects.tree import LEFT_OUT, parent_directories, read
 from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.dependencies.installed.python import mapped_directories
 from halo_forge.tasks.function.jobs import is_test
-from halo_forge.tasks.function.originals import MANIFEST
+from halo_forge.tasks.originals import MANIFEST
 from halo_forge.types.project import Tree, is_safe_relative_path
-from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.tools.interpreter import Interpreter
 
 MAX_FILE_MB = 16
 _MAX_PATHS_IN_NOTE = 3

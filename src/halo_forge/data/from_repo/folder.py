@@ -23,7 +23,7 @@ from halo_forge.problems.task_edits import EDITS_FILE
 from halo_forge.store.files import Appender, atomic_write, lock, repair_tail, store_errors, unlock
 from halo_forge.store.lines import decode_line, encode_line
 from halo_forge.store.ownership import Output, beside, declare, document_with, lines_with, set_aside, set_aside_from
-from halo_forge.tasks.function.originals import MANIFEST
+from halo_forge.tasks.originals import MANIFEST
 from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree
 

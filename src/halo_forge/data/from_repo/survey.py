@@ -16,7 +16,7 @@ from halo_forge.data.from_repo.modules import Function
 from halo_forge.errors import UserError, pluralise, quote_path
 from halo_forge.sandbox.base import Command
 from halo_forge.tasks.function.jobs import Checkout, JobReport
-from halo_forge.tasks.function.originals import MANIFEST
+from halo_forge.tasks.originals import MANIFEST
 from halo_forge.types import Execution, JSONObject
 from halo_forge.types.events import Counted, Listener
 from halo_forge.verifiers.base import failure

@@ -17,7 +17,7 @@ from halo_forge._util.scripts import source_file
 from halo_forge.data.strengthen.calls import DEFAULT_TOLERANCE, NO_CALLS, Unsuitable, allowed_error
 from halo_forge.data.strengthen.inputs import MAX_LITERAL_CHARS
 from halo_forge.data.strengthen.shapes import Arguments, items_of
-from halo_forge.problems.own_files.code_prompts import parse_python
+from halo_forge.problems.records.code_prompts import parse_python
 from halo_forge.types import Problem
 
 _WRAPPERS = ("len", "bool", "set", "sorted", "int", "str", "list", "tuple")  # the loosest first

@@ -8,9 +8,8 @@ from dataclasses import asdict, replace
 
 from halo_forge._util.readers.files import Source, open_file, read_records
 from halo_forge.errors import ProblemFileError, UserError, quote
-from halo_forge.problems import ProblemSet
+from halo_forge.problems import ProblemSet, jsonl
 from halo_forge.problems.ids import positional_id
-from halo_forge.problems.own_files import jsonl
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.rows import FORMAT, known_format
 from halo_forge.types import Framework, JSONObject, Match, Problem

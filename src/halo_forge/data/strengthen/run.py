@@ -17,6 +17,7 @@ from halo_forge.data.strengthen.cpp import PROBE_FLAGS
 from halo_forge.data.strengthen.problem import CALLS, NOT_JUDGED, Strengthened, Strengthener, whole_program
 from halo_forge.data.strengthen.records import with_tests
 from halo_forge.errors import UserError, quote_path
+from halo_forge.judge.opening import open_judge
 from halo_forge.problems import ProblemSet
 from halo_forge.results import load_results
 from halo_forge.results.reading.companion_files import files_of_result, with_stored_ids
@@ -26,7 +27,6 @@ from halo_forge.runs.session.judging import Judging
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_line, encode_line, intact_lines
 from halo_forge.store.ownership import Inputs, Output, declare, lines_with
-from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject, Language, Problem
 from halo_forge.types.events import Counted, Listener, Note
 from halo_forge.version import JUDGE_REVISION, __version__

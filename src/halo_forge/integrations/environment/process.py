@@ -18,7 +18,7 @@ from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.integrations.environment import EPISODE_OVER, Description
 from halo_forge.judge.hosts.capacity import episode_capacity
 from halo_forge.judge.hosts.host import Host
-from halo_forge.problems.own_files.gaps import reject_infilling_problems
+from halo_forge.problems.records.gaps import reject_infilling_problems
 from halo_forge.rewards.settings import check_forgeable
 from halo_forge.runs.from_model.agent import agent_solver
 from halo_forge.runs.from_model.episodes import open_workspaces

@@ -20,8 +20,8 @@ from weakref import WeakValueDictionary
 
 from halo_forge._util.processes.closing import on_failure
 from halo_forge.errors import JudgeError
+from halo_forge.judge.opening import open_judge
 from halo_forge.sandbox.base import RESULT_FD, Command, ResourceLimits, ThreadCancel
-from halo_forge.tasks.opening import open_judge
 from halo_forge.types import Execution, KilledBy, Language, LimitOverrides, Problem
 from halo_forge.verifiers.compiled import CompiledVerifier, CompileError, run_command, run_limits
 from halo_forge.verifiers.config import JudgeConfig

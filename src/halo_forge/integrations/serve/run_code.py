@@ -15,7 +15,7 @@ from pydantic import AfterValidator, BaseModel, Field
 
 from halo_forge.errors import HaloForgeError, UserError, convert_errors, quote
 from halo_forge.integrations.serve.programs import BuildResult, ProgramRunner, ProgramToRun, fetched_files
-from halo_forge.problems.own_files.jsonl import MAX_MEMORY_MB, MAX_TIME_S
+from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import Execution, KilledBy
 from halo_forge.types.languages import NAMES, Language
 from halo_forge.verifiers.base import SIGKILL

@@ -18,12 +18,12 @@ from typing import Any
 from halo_forge._util.processes.remote import to_picklable_error
 from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.judge.cluster.dispatch import SampleToJudge
+from halo_forge.judge.cluster.node_checks import check_installed_packages
 from halo_forge.judge.hosts.capacity import EpisodeCapacity, episode_capacity
 from halo_forge.judge.hosts.host import Host
+from halo_forge.judge.opening import open_judge
 from halo_forge.sandbox.base import ThreadCancel, Tier
 from halo_forge.tasks.dependencies import store
-from halo_forge.tasks.node_checks import check_installed_packages
-from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Language, Problem, Verdict
 from halo_forge.verifiers.config import JudgeConfig

@@ -11,9 +11,9 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 
 from halo_forge.errors import JudgeError, stop_if_cancelled
+from halo_forge.judge.opening import open_judge
 from halo_forge.sandbox.base import ThreadCancel
 from halo_forge.solvers.episodes.workspaces import Shell, Workspaces
-from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.shell import AgentShell, AgentWorkspaces
 from halo_forge.types import Answer, CommandResult, Problem
 from halo_forge.types.overlay import Overlay

@@ -1,6 +1,6 @@
 """Decides how a model is sampled on a machine's GPUs: as copies, split over all cards, or as copies on groups of them.
 
-This only calculates. `models.hardware.sizing` measures the machine and the model, and `replicas` starts the engines.
+This only calculates. `transformers.sizing` measures the machine and the model, and `replicas` starts the engines.
 """
 
 from __future__ import annotations

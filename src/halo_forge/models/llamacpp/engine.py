@@ -57,8 +57,9 @@ from halo_forge.models.base import (
     common_prefix_len,
     split_requests,
 )
+from halo_forge.models.decoding import negligible_tokens
 from halo_forge.models.hardware.layout import Card
-from halo_forge.models.llamacpp import kv_cache, library, negligible_tokens, probes
+from halo_forge.models.llamacpp import kv_cache, library, probes
 from halo_forge.models.llamacpp.backlog import Answer, Backlog
 from halo_forge.models.llamacpp.batch import Batch
 from halo_forge.models.llamacpp.build import Build, RunningModel, ServerPlan, usable_gpu_bytes, used_gpus

@@ -20,9 +20,9 @@ from halo_forge.answers.opened_thinking import Opening, is_unmarked
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.prompts import prompting
 from halo_forge.models.remote.apis.reply import Choice
-from halo_forge.models.remote.limits.server_limits import SLACK_TOKENS
 from halo_forge.models.remote.requesting import Budget, Draft, Requester
 from halo_forge.models.remote.server_kinds import LLAMACPP, Overflow
+from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.wire.chat import REASONING_CONTENT
 from halo_forge.types import Anomaly, FinishReason, PromptStyle, thinking
 from halo_forge.types.plan import total

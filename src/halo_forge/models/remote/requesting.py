@@ -43,10 +43,10 @@ from halo_forge.models.remote.failures import (
 )
 from halo_forge.models.remote.limits.ollama_context import OllamaContext
 from halo_forge.models.remote.limits.request_limit import PromptTooLong, RequestLimit
-from halo_forge.models.remote.limits.server_limits import ServerLimits
 from halo_forge.models.remote.refusals import GeneralRefusalTest, RefusalTest, Refused
 from halo_forge.models.remote.sender import Sender, control_question, tokens_left
 from halo_forge.models.remote.server_kinds import GATEWAY_FIELDS, LM_STUDIO, OLLAMA, Api
+from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.spending import Spending
 from halo_forge.types import FinishReason, PromptStyle, thinking
 from halo_forge.types.usage import NO_TOKENS, Latency, Usage

@@ -20,10 +20,10 @@ from halo_forge.models.remote.discovery.listed_prices import Pricing
 from halo_forge.models.remote.discovery.opened_thinking import OpenedThinking
 from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
 from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_server_error, may_be_billed
-from halo_forge.models.remote.limits.server_limits import ServerLimits
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_kinds import OLLAMA, Api
+from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.spending import Booking, Spending
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.usage import Usage

@@ -23,7 +23,6 @@ from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ModelError
 from halo_forge.models.base import Capabilities, ModelInfo, Placement
 from halo_forge.models.hardware.cards import card_count, cards_per_replica, chosen_count, worker_environment
 from halo_forge.models.hardware.layout import EngineChoice, Layout, Machine, plan_layout
-from halo_forge.models.hardware.sizing import this_machine
 from halo_forge.models.llamacpp import LlamaCppEngine
 from halo_forge.models.local import EngineWrapper, LocalEngine
 from halo_forge.models.messages import Reply, Request
@@ -31,6 +30,7 @@ from halo_forge.models.prompts.prompting import max_sequence_length
 from halo_forge.models.remote.load_balancing import Dispatcher
 from halo_forge.models.replicas import protocol
 from halo_forge.models.request_pool import POLL_S
+from halo_forge.models.transformers.sizing import this_machine
 from halo_forge.models.vllm.process import EXIT_GRACE_S
 from halo_forge.sandbox.cgroups import free_memory
 from halo_forge.types.running import Changes, RunningAnswers
@@ -156,7 +156,7 @@ def _in_lane(request: Request, lane: int) -> Request:
 
 
 class _Replica:
-    """Our end of one replica's process. `halo_forge.models.replicas.child` describes the messages."""
+    """Our end of one replica's process. `halo_forge.models.replica_child` describes the messages."""
 
     def __init__(self, request: EngineRequest, cards: range, count: int) -> None:
         environment = worker_environment(cards.start, count, len(cards))
@@ -170,7 +170,8 @@ class _Replica:
         self._running: RunningAnswers | None = None  # that of the latest request
 
         self._log = tempfile.TemporaryFile()  # noqa: SIM115, closed in `close`
-        self._child, self._connection = start_connected(f"{__package__}.child", env=environment, stderr=self._log)
+        module = "halo_forge.models.replica_child"
+        self._child, self._connection = start_connected(module, env=environment, stderr=self._log)
         self._watch = HangWatch(self._child, self._log.fileno(), lambda: self._is_awaited)
         self.send(request)
 

@@ -28,7 +28,6 @@ from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings, common_prefix_len
 from halo_forge.models.decoding.generation_loop import DecoderEngine
 from halo_forge.models.hardware.layout import gpu_dtype
-from halo_forge.models.hardware.sizing import this_machine
 from halo_forge.models.prompts.prompting import max_sequence_length
 from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.generate import BatchGenerator
@@ -42,6 +41,7 @@ from halo_forge.models.transformers.load import (
     read_prompt_tokenizer,
     usable_memory,
 )
+from halo_forge.models.transformers.sizing import this_machine
 from halo_forge.models.transformers.slots import ROWS, PrefilledCache, TorchSlots, prefill, unsupported_reason
 from halo_forge.models.weights.description import UNMERGED, ModelDescription
 from halo_forge.models.weights.directories import resolve

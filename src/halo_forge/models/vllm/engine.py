@@ -37,7 +37,6 @@ from halo_forge.models.decoding.generation_loop import SequenceQueue
 from halo_forge.models.decoding.token_sequence import TokenSequence
 from halo_forge.models.hardware.gpu_advice import shared_memory_advice
 from halo_forge.models.hardware.layout import gpu_dtype, unified_share
-from halo_forge.models.hardware.sizing import this_machine
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.packages import not_installed
 from halo_forge.models.prompts.prompting import max_sequence_length
@@ -53,6 +52,7 @@ from halo_forge.models.transformers.load import (
     takes_images,
     usable_memory,
 )
+from halo_forge.models.transformers.sizing import this_machine
 from halo_forge.models.vllm.process import EXIT_GRACE_S, VllmProcess, engine_options, options_for_retry, shown
 from halo_forge.models.vllm.worker import EXTENSION
 from halo_forge.models.weights.description import BITSANDBYTES, ModelDescription

@@ -1,1 +1,1 @@
-"""Finds, downloads and describes a model's weights: built-in, on the hub, in a directory, or in a GGUF file."""
+"""Finds, downloads and describes a model's weights: on the hub, in a directory, or in a GGUF file."""

@@ -18,8 +18,8 @@ from typing import Any
 from halo_forge._util.text import defines_function
 from halo_forge.problems.cases import assertions, operations, signatures, values
 from halo_forge.problems.cases.base import Cases, Form
-from halo_forge.problems.datasets.unpack import Unreadable
-from halo_forge.problems.own_files.code_prompts import requested_language
+from halo_forge.problems.records.code_prompts import requested_language
+from halo_forge.problems.records.unpack import Unreadable
 from halo_forge.types import Language, Problem
 from halo_forge.types.languages import named_languages
 from halo_forge.types.problem import OtherReading

@@ -12,9 +12,9 @@ from typing import Any
 from halo_forge._util import python_syntax
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.cases.signatures import named_function
-from halo_forge.problems.datasets import tolerance
-from halo_forge.problems.datasets.unpack import Unreadable, parse_literal
-from halo_forge.problems.own_files.code_prompts import parse_python
+from halo_forge.problems.records import tolerance
+from halo_forge.problems.records.code_prompts import parse_python
+from halo_forge.problems.records.unpack import Unreadable, parse_literal
 
 _CALL = re.compile(r"\s*(?:print\()?(?:Solution\(\)\.)?([A-Za-z_]\w*)\(")
 

@@ -10,8 +10,8 @@ from typing import Any
 
 from halo_forge.answers.extract import extract_code
 from halo_forge.host import shell_quote
-from halo_forge.problems.own_files.code_prompts import parse_python
-from halo_forge.problems.own_files.fields import is_prose
+from halo_forge.problems.records.code_prompts import parse_python
+from halo_forge.problems.records.fields import is_prose
 from halo_forge.types import JSONObject, Language
 from halo_forge.types.calls import Calls
 from halo_forge.verifiers.readings import reads_stdin

@@ -10,7 +10,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from halo_forge.problems.cases.base import Cases
-from halo_forge.problems.own_files.keys import FUNCTION_KEYS
+from halo_forge.problems.records.keys import FUNCTION_KEYS
 
 _BRACKETS = re.compile(r"\[[^][]*\]|\([^()]*\)")
 _PARAMETER_LIST = r"\(((?:[^()]|\([^()]*\))*+)\)"  # a default value may be a tuple

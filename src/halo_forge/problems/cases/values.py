@@ -18,9 +18,9 @@ from halo_forge._util.text import defines_function
 from halo_forge.problems.cases.assertions import equals_text_or_value
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.cases.signatures import Signature, is_from_prose, signature_of
-from halo_forge.problems.datasets import judging
-from halo_forge.problems.datasets.unpack import Unreadable, as_python, parse_literal
-from halo_forge.problems.own_files.code_prompts import parse_python
+from halo_forge.problems.records import judging
+from halo_forge.problems.records.code_prompts import parse_python
+from halo_forge.problems.records.unpack import Unreadable, as_python, parse_literal
 from halo_forge.types.calls import Calls
 
 _MAX_HASHED_LIST = 4  # see `Calls.longest_list`

@@ -17,9 +17,9 @@ from halo_forge._util.readers.files import Record
 from halo_forge._util.text import defines_function
 from halo_forge.errors import closest, pluralise, quote
 from halo_forge.host import shell_quote
-from halo_forge.problems.datasets.unpack import is_source
-from halo_forge.problems.own_files.keys import FUNCTION_KEYS, TEST_FIELDS
-from halo_forge.problems.own_files.reading import REFERENCE_WORDS
+from halo_forge.problems.records.keys import FUNCTION_KEYS, TEST_FIELDS
+from halo_forge.problems.records.reading import REFERENCE_WORDS
+from halo_forge.problems.records.unpack import is_source
 from halo_forge.types import Caveat, Language, Problem, TestStyle
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import re
 
-from halo_forge.problems.own_files.code_prompts import parse_python
+from halo_forge.problems.records.code_prompts import parse_python
 from halo_forge.verifiers.inside.syntax import returns_result
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse

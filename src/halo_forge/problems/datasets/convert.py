@@ -13,10 +13,10 @@ from typing import Any
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge._util.text import defines_function
-from halo_forge.problems import cases, ground_truth
+from halo_forge.problems import cases, ground_truth, jsonl
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.checks.findings import is_test_key_name
-from halo_forge.problems.datasets import judging, parts
+from halo_forge.problems.datasets import parts
 from halo_forge.problems.datasets.encodings import (
     CASE_KEYS,
     RowTests,
@@ -25,11 +25,11 @@ from halo_forge.problems.datasets.encodings import (
     with_operations_as_input,
 )
 from halo_forge.problems.datasets.shapes import DEFAULT_SHAPE, USES_FILES, Shape, first_value, value_at
-from halo_forge.problems.datasets.unpack import Unreadable, is_encoded
 from halo_forge.problems.ids import positional_id
-from halo_forge.problems.own_files import jsonl
-from halo_forge.problems.own_files.code_prompts import language_of_tests
-from halo_forge.problems.own_files.keys import FUNCTION_KEYS
+from halo_forge.problems.records import judging
+from halo_forge.problems.records.code_prompts import language_of_tests
+from halo_forge.problems.records.keys import FUNCTION_KEYS
+from halo_forge.problems.records.unpack import Unreadable, is_encoded
 from halo_forge.types import JSONObject, Language, Problem
 from halo_forge.types.languages import NAMES
 

@@ -1,6 +1,6 @@
 """Reads the tests of a data set's row, in any of the forms that docs/reference/datasets.md lists.
 
-Each may be JSON text or a compressed pickle (`halo_forge.problems.datasets.unpack`), and may be nested in an object
+Each may be JSON text or a compressed pickle (`halo_forge.problems.records.unpack`), and may be nested in an object
 under a key such as ``test_cases``. `halo_forge.problems.datasets.convert` adds the checker, if there is one.
 """
 
@@ -14,8 +14,8 @@ from typing import Any
 from halo_forge.errors import json_type
 from halo_forge.problems.cases import operations
 from halo_forge.problems.checks.findings import is_test_key_name
-from halo_forge.problems.datasets.unpack import Unreadable, decode_value, is_encoded, is_source
-from halo_forge.problems.own_files.jsonl import TEST_KEYS
+from halo_forge.problems.jsonl import TEST_KEYS
+from halo_forge.problems.records.unpack import Unreadable, decode_value, is_encoded, is_source
 from halo_forge.types import JSONObject
 from halo_forge.types.calls import Calls
 

@@ -10,8 +10,8 @@ from contextlib import suppress
 from typing import Any
 
 from halo_forge.problems.datasets.shapes import Shape, first_value, value_at
-from halo_forge.problems.datasets.unpack import Unreadable, decode_value
-from halo_forge.problems.own_files.jsonl import MAX_MEMORY_MB, MAX_TIME_S
+from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
+from halo_forge.problems.records.unpack import Unreadable, decode_value
 from halo_forge.types import JSONObject, Outcome, Submission
 from halo_forge.types.languages import NAMES, Language
 

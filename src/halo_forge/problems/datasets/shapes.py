@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from halo_forge.problems.datasets.unpack import Unreadable, decode_value
+from halo_forge.problems.records.unpack import Unreadable, decode_value
 from halo_forge.types import JSONObject
 
 Paths = tuple[str, ...]

@@ -10,7 +10,7 @@ from typing import Any
 
 from halo_forge._util.readers.decoding import NUL_MESSAGE, decode
 from halo_forge.errors import first_line
-from halo_forge.problems.own_files.jsonl import MAX_MEMORY_MB, MAX_TIME_S
+from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import JSONObject, LimitOverrides
 
 METADATA = "problem.yaml"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge.errors import quote
 from halo_forge.problems.kattis.package import Package, PackageError, as_dict, as_number, as_words
-from halo_forge.problems.own_files.code_prompts import parse_python
+from halo_forge.problems.records.code_prompts import parse_python
 from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
 from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language
 

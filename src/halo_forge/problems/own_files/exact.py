@@ -13,14 +13,14 @@ from pydantic import BeforeValidator, ConfigDict, Field
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import closest, convert_errors, quote
+from halo_forge.problems import jsonl
 from halo_forge.problems.base import Format
 from halo_forge.problems.cases.base import Form
-from halo_forge.problems.datasets.unpack import Unreadable, as_python
-from halo_forge.problems.own_files import jsonl
-from halo_forge.problems.own_files.checker_keys import CheckerRecord
-from halo_forge.problems.own_files.fields import Characters, ClosedRecord, Printed, checked
-from halo_forge.problems.own_files.keys import FUNCTION_KEYS
 from halo_forge.problems.projects.keys import ProjectRecord
+from halo_forge.problems.records.checker_keys import CheckerRecord
+from halo_forge.problems.records.fields import Characters, ClosedRecord, Printed, checked
+from halo_forge.problems.records.keys import FUNCTION_KEYS
+from halo_forge.problems.records.unpack import Unreadable, as_python
 from halo_forge.types import JSONObject, Language, Problem, TestStyle
 from halo_forge.types.calls import Call, Calls
 from halo_forge.types.languages import NAMES

@@ -28,8 +28,8 @@ from halo_forge.answers.code_blocks import code_block
 from halo_forge.errors import UserError, first_few, os_errors, quote_path
 from halo_forge.problems.checks.findings import is_test_key_name
 from halo_forge.problems.datasets.shapes import DEFAULT_SHAPE
-from halo_forge.problems.own_files.jsonl import ID_KEYS
-from halo_forge.problems.own_files.keys import Keys
+from halo_forge.problems.jsonl import ID_KEYS
+from halo_forge.problems.records.keys import Keys
 from halo_forge.types import JSONObject
 from halo_forge.types.languages import LANGUAGE_BY_EXTENSION, Language
 

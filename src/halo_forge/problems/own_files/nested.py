@@ -8,10 +8,9 @@ from typing import Any
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import first_few
-from halo_forge.problems import rows
-from halo_forge.problems.own_files import jsonl
-from halo_forge.problems.own_files.keys import Keys, likely_key
-from halo_forge.problems.own_files.reading import PROMPT_WORDS
+from halo_forge.problems import jsonl, rows
+from halo_forge.problems.records.keys import Keys, likely_key
+from halo_forge.problems.records.reading import PROMPT_WORDS
 from halo_forge.types import JSONObject
 
 

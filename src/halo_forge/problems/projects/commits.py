@@ -12,8 +12,8 @@ from typing import Annotated
 from pydantic import Field
 
 from halo_forge.errors import quote
-from halo_forge.problems.own_files.fields import ClosedRecord, Text
 from halo_forge.problems.projects.objects import Objects
+from halo_forge.problems.records.fields import ClosedRecord, Text
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.types import Problem, SampleForm
 from halo_forge.types.project import Commit, Project, Roles, Tree, is_safe_relative_path

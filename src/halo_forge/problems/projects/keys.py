@@ -16,8 +16,8 @@ from pydantic import BeforeValidator, Field, WrapValidator
 from halo_forge._util.readers.records import Source
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.errors import closest, convert_errors, quote, quote_path
-from halo_forge.problems.own_files.fields import Characters, ClosedRecord, Text
 from halo_forge.problems.projects.tree import parent_directories, read_tree
+from halo_forge.problems.records.fields import Characters, ClosedRecord, Text
 from halo_forge.tasks.dependencies import packages_of
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types import Problem

@@ -17,8 +17,8 @@ from pydantic import Field
 from halo_forge._util.text import indent_of
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.errors import convert_errors, quote
-from halo_forge.problems.own_files.fields import ClosedRecord, Text
 from halo_forge.problems.projects.keys import TextOrPath
+from halo_forge.problems.records.fields import ClosedRecord, Text
 from halo_forge.types import Problem, SampleForm
 from halo_forge.types.project import PLACEHOLDER, MaskedFunction, Project, Tree, is_safe_relative_path
 

@@ -21,7 +21,7 @@ from halo_forge._util.readers.files import Source
 from halo_forge.answers.opened_thinking import OpeningEvidence
 from halo_forge.errors import SampleFileError, pluralise
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.own_files.fields import is_prose
+from halo_forge.problems.records.fields import is_prose
 from halo_forge.problems.samples.folder import fingerprint, read_folder
 from halo_forge.problems.samples.formats import (
     COLUMNS,

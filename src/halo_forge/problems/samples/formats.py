@@ -24,8 +24,8 @@ from halo_forge.errors import UserError, closest, json_type, quote
 from halo_forge.host import shell_join
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.ids import IdIndex, is_positional
-from halo_forge.problems.own_files.fields import number_as_text, whole_number
-from halo_forge.problems.own_files.keys import NO_KEYS, Keys, keys_of, likely_key
+from halo_forge.problems.records.fields import number_as_text, whole_number
+from halo_forge.problems.records.keys import NO_KEYS, Keys, keys_of, likely_key
 from halo_forge.types import Anomaly, FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
 from halo_forge.types.episode import Episode
 from halo_forge.types.usage import MAX_SAMPLE_TOKENS

@@ -18,7 +18,7 @@ from functools import partial
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.problems.base import Format
-from halo_forge.problems.own_files.fields import Code, Identifier, Label, StrictRecord, checked
+from halo_forge.problems.records.fields import Code, Identifier, Label, StrictRecord, checked
 from halo_forge.types import Framework, Language, Limits, Problem, SampleForm
 
 _IGNORED_KEYS = frozenset({"doc_struct", "libs"})

@@ -9,8 +9,8 @@ Problems with the same `Problem.concept` differ only in numbers, letters and nam
 from __future__ import annotations
 
 from halo_forge.errors import ProblemFileError, quote
+from halo_forge.problems import jsonl
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.own_files import jsonl
 
 NAME = "composed"
 DEFAULT_COUNT, MAX_COUNT = 200, 2000

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import ProblemFileError
+from halo_forge.problems import jsonl
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.own_files import jsonl
 from halo_forge.problems.sets import mbxp
 from halo_forge.types import Problem
 

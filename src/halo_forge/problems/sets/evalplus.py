@@ -36,7 +36,7 @@ from pydantic import BeforeValidator, Field
 from halo_forge._util import python_syntax
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.problems.base import Format
-from halo_forge.problems.own_files.fields import Code, Identifier, StrictRecord, TaskId, checked
+from halo_forge.problems.records.fields import Code, Identifier, StrictRecord, TaskId, checked
 from halo_forge.problems.sets import humaneval, mbpp
 from halo_forge.types import Language, Limits, Problem, SampleForm
 from halo_forge.verifiers.python.harness import build_suite, triple_quoted

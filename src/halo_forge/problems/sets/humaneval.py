@@ -25,9 +25,8 @@ from halo_forge._util.readers.files import Record, Source, read_records
 from halo_forge._util.text import indent_of
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems.base import Format, ProblemSet, build_set
-from halo_forge.problems.datasets.judging import PROGRAM_PREAMBLE
-from halo_forge.problems.own_files.code_prompts import open_function_name, parse_python
-from halo_forge.problems.own_files.fields import (
+from halo_forge.problems.records.code_prompts import open_function_name, parse_python
+from halo_forge.problems.records.fields import (
     Characters,
     Code,
     Identifier,
@@ -37,7 +36,8 @@ from halo_forge.problems.own_files.fields import (
     defines_check,
     is_prose,
 )
-from halo_forge.problems.own_files.gaps import prefix_as_prompt, with_suffix
+from halo_forge.problems.records.gaps import prefix_as_prompt, with_suffix
+from halo_forge.problems.records.judging import PROGRAM_PREAMBLE
 from halo_forge.types import JSONObject, Language, Problem, SampleForm
 from halo_forge.types.languages import NAMES
 from halo_forge.verifiers.joining.includes import CPP_HEADERS, missing_headers

@@ -18,8 +18,7 @@ from typing import Any
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.problems.base import Format
-from halo_forge.problems.datasets.unpack import unpickle
-from halo_forge.problems.own_files.fields import (
+from halo_forge.problems.records.fields import (
     Characters,
     Code,
     Identifier,
@@ -29,6 +28,7 @@ from halo_forge.problems.own_files.fields import (
     checked,
     whole_number,
 )
+from halo_forge.problems.records.unpack import unpickle
 from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
 from halo_forge.verifiers.python.harness import build_suite, star_imports
 

@@ -18,8 +18,8 @@ from pydantic import Field
 
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.problems.base import Format
-from halo_forge.problems.own_files.code_prompts import parse_python
-from halo_forge.problems.own_files.fields import Code, StrictRecord, TaskId, checked
+from halo_forge.problems.records.code_prompts import parse_python
+from halo_forge.problems.records.fields import Code, StrictRecord, TaskId, checked
 from halo_forge.types import Language, Problem
 
 _UNUSED_KEY_NOTES = {

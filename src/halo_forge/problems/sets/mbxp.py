@@ -19,7 +19,7 @@ from halo_forge._util.caching.download import DownloadError, cached_download
 from halo_forge._util.readers.files import Record, Source, open_file, read_records
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems.base import Format, ProblemSet, build_set
-from halo_forge.problems.own_files.fields import Characters, Code, Label, StrictRecord, checked
+from halo_forge.problems.records.fields import Characters, Code, Label, StrictRecord, checked
 from halo_forge.problems.selection import Selection
 from halo_forge.types import JSONObject, Language, Problem, SampleForm
 

@@ -19,7 +19,7 @@ from pydantic import Field
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import quote
 from halo_forge.problems.base import Format
-from halo_forge.problems.own_files.fields import Characters, Code, Label, StrictRecord, checked
+from halo_forge.problems.records.fields import Characters, Code, Label, StrictRecord, checked
 from halo_forge.types import JSONObject, Language, Problem, SampleForm
 
 LANGUAGES = {language.info.extension: language for language in Language} | {"go_test.go": Language.GO}

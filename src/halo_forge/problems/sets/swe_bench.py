@@ -17,7 +17,7 @@ from pydantic import BeforeValidator, Field
 from halo_forge._util.readers.files import Record, Source, read_records
 from halo_forge.errors import ProblemFileError, convert_errors, quote
 from halo_forge.problems.base import Format, ProblemSet, build_set
-from halo_forge.problems.own_files.fields import Characters, Code, Label, StrictRecord, checked
+from halo_forge.problems.records.fields import Characters, Code, Label, StrictRecord, checked
 from halo_forge.problems.selection import Selection
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench.recipes import OFFICIAL_REPOSITORY, RECORDS_COMMIT, VERIFIED, official_clone, read_pins

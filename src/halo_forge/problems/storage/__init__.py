@@ -1,1 +1,1 @@
-"""Downloads sets from the hub, and keeps large ones on disk and in the cache."""
+"""Downloads sets from the hub, and keeps converted ones in the cache."""

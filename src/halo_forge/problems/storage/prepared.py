@@ -30,7 +30,7 @@ from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.selection import Selection
-from halo_forge.problems.storage.spill import MIN_BYTES, Span, Tests, TestsFile, size_of_tests, with_tests_on_disk
+from halo_forge.problems.spill import MIN_BYTES, Span, Tests, TestsFile, size_of_tests, with_tests_on_disk
 from halo_forge.types import Problem, TestStyle
 
 MIN_FILE_BYTES = 2_000_000  # smaller sets are converted in about a second

@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable
 from typing import Any
 
 from halo_forge._util.speedups import speedups_enabled
-from halo_forge.problems.storage.spill import size_of_tests
+from halo_forge.problems.spill import size_of_tests
 from halo_forge.types import Problem
 
 _MAX_BYTES = 128 * 2**20

@@ -18,7 +18,7 @@ from halo_forge.report.content.gate_text import gate_sentence
 from halo_forge.report.content.numbers import NO_ESTIMATE
 from halo_forge.report.content.resource_text import amounts_by_key, pareto_fronts
 from halo_forge.report.escaping import for_csv
-from halo_forge.results.reading.result_file import COMPARISON
+from halo_forge.results.result_file import COMPARISON
 from halo_forge.types import Estimate, JSONObject
 
 

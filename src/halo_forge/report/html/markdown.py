@@ -14,7 +14,7 @@ from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
 from halo_forge._util.truncate import CUT
-from halo_forge.problems.own_files.fields import is_prose
+from halo_forge.problems.records.fields import is_prose
 from halo_forge.types import JSONObject
 
 Tree = list[Any]

@@ -28,7 +28,7 @@ from halo_forge._util.truncate import CUT, LEFT_OUT, truncate, without_middle
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import pluralise
 from halo_forge.models.messages import without_none
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.content.agent_text import ENDING_MEANINGS, FACT_LABELS
 from halo_forge.report.content.chart_data import results_by_model
 from halo_forge.report.content.ranking_text import table_order

@@ -16,8 +16,8 @@ from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results import other_tools
 from halo_forge.results.other_tools import harbor
 from halo_forge.results.reading.companion_files import files_of_result
-from halo_forge.results.reading.result_file import looks_like_result
 from halo_forge.results.reading.unfinished import files_of_run
+from halo_forge.results.result_file import looks_like_result
 
 RAFT_SUMMARY = "summary.json"
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.html.task_starts import READ_CHARS
 from halo_forge.report.view.search import SearchTerm, searched_texts
 from halo_forge.results.failure_facts import outline_of

@@ -19,7 +19,7 @@ from halo_forge._util.readers.files import Source, open_file, read_text
 from halo_forge._util.readers.text_fields import Label
 from halo_forge.errors import ResultFileError, first_few, quote_path
 from halo_forge.results.other_tools.trials import ImportedResult, Trial, result_of
-from halo_forge.results.reading.result_file import parse_object
+from halo_forge.results.result_file import parse_object
 from halo_forge.results.schema import Amount, Count, Result
 from halo_forge.store.ownership import read_document
 from halo_forge.types import JSONObject

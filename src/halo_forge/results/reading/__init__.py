@@ -1,4 +1,4 @@
 """Reads results from files, and the samples and problems that are stored next to them.
 
-`find` finds and names result files, and `result_file` parses them. `unfinished` reads a run that has no result yet.
+`find` finds and names result files. `unfinished` reads a run that has no result yet.
 """

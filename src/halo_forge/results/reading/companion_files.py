@@ -15,7 +15,7 @@ from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.other_tools.trials import ImportedResult
 from halo_forge.results.reading.unfinished import RunWatch

@@ -16,7 +16,8 @@ from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results import other_tools, swe_bench
 from halo_forge.results.other_tools import harbor
 from halo_forge.results.raft_run import is_summary
-from halo_forge.results.reading.result_file import (
+from halo_forge.results.reading.unfinished import files_of_run, read_unfinished, state_of
+from halo_forge.results.result_file import (
     is_comparison,
     is_result,
     looks_like_result,
@@ -25,7 +26,6 @@ from halo_forge.results.reading.result_file import (
     read_sample_lines,
     starts_like_result,
 )
-from halo_forge.results.reading.unfinished import files_of_run, read_unfinished, state_of
 from halo_forge.results.schema import Intervals, Result
 from halo_forge.results.stages import in_training_order, is_decision
 from halo_forge.store import RunFiles

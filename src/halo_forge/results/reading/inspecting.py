@@ -14,7 +14,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.reading.companion_files import files_of_result, scope_of, stored_problems, with_stored_ids
 from halo_forge.results.reading.unfinished import Restart, RunWatch

@@ -9,7 +9,7 @@ from dataclasses import fields, replace
 from enum import Enum
 
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.reading.companion_files import StoredAnswer, evidence_of, with_stored_ids
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try

@@ -19,9 +19,9 @@ from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.caveats.finding import find_caveats
-from halo_forge.results.reading.result_file import starts_like_result
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.schema import CountedBeginning, Intervals, Result, RunState, Unfinished
 from halo_forge.results.summary import Summary
 from halo_forge.results.tries import tries_of, with_tries

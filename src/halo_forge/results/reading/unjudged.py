@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
-from halo_forge.problems.own_files.jsonl import StoredProblem
+from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.schema import RunState
 from halo_forge.store.following import StoreFollower

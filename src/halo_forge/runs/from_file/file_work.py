@@ -16,7 +16,7 @@ from halo_forge._util.readers.files import stem
 from halo_forge.answers.opened_thinking import Opening, with_marked_thinking
 from halo_forge.errors import SampleFileError, StoreError, first_few, pluralise, quote
 from halo_forge.problems.base import ProblemSet, inferred_languages
-from halo_forge.problems.own_files.keys import Keys
+from halo_forge.problems.records.keys import Keys
 from halo_forge.problems.samples import RawSample, SampleOptions, count_samples, raw_samples, read_samples
 from halo_forge.problems.task_edits import EDITS_FILE, Action
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids

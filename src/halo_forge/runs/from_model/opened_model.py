@@ -12,18 +12,18 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, capabilities
+from halo_forge.models.default_sampling import describe_sampling, with_model_sampling
 from halo_forge.models.function import FunctionEngine
 from halo_forge.models.hardware.cards import card_count, cards_per_replica, idle_note
 from halo_forge.models.hardware.layout import EngineChoice
-from halo_forge.models.hardware.sizing import refuse_sampling
 from halo_forge.models.keeping import KEEPER
 from halo_forge.models.preview import users_files
 from halo_forge.models.prompts import fim
 from halo_forge.models.prompts.chat_template import TODAY
 from halo_forge.models.prompts.prompt_style import prompt_choice, with_name_warning
 from halo_forge.models.registry import TORCH_ENGINES, EngineRequest, ModelSource, fallback
+from halo_forge.models.transformers.sizing import refuse_sampling
 from halo_forge.models.weights import gguf
-from halo_forge.models.weights.defaults import describe_sampling, with_model_sampling
 from halo_forge.models.weights.description import UNMERGED
 from halo_forge.models.weights.directories import Checkpoint, resolve
 from halo_forge.problems.checks.fingerprints import Fingerprint

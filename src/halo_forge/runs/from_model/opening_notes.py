@@ -13,7 +13,7 @@ from halo_forge.models.prompts import fim
 from halo_forge.models.prompts.chat_template import TODAY
 from halo_forge.models.prompts.prompt_style import PromptChoice
 from halo_forge.models.registry import SERVER
-from halo_forge.models.remote.connecting.keys import check_keys
+from halo_forge.models.remote.keys import check_keys
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunStore
 from halo_forge.types.events import Listener, Note

@@ -16,7 +16,7 @@ from itertools import compress
 from halo_forge._util.readers.loader_names import without_function
 from halo_forge.errors import pluralise, quote
 from halo_forge.problems.checks import set_warnings
-from halo_forge.problems.storage.spill import size_of_tests
+from halo_forge.problems.spill import size_of_tests
 from halo_forge.results.schema import Result
 from halo_forge.runs.session.judging import Judging
 from halo_forge.runs.session.stubs import judge_stub

@@ -15,15 +15,15 @@ from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, ProblemFileError, UserError, pluralise
 from halo_forge.host import own_command
 from halo_forge.models.base import Engine, FewShot, GrowsContext, Sampler, capabilities
+from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import ModelSource, with_gguf_file
 from halo_forge.models.weights import hub
-from halo_forge.models.weights.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.weights.hub_gguf import HubGGUF
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import load_selected
-from halo_forge.problems.own_files.gaps import reject_infilling_problems
-from halo_forge.problems.own_files.keys import Keys
+from halo_forge.problems.records.gaps import reject_infilling_problems
+from halo_forge.problems.records.keys import Keys
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
 from halo_forge.runs.fields import Shard

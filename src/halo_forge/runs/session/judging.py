@@ -16,8 +16,9 @@ from halo_forge.answers.extract import program_digest
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import EngineError, UserError
 from halo_forge.judge.helpers import HelpedVerifier
+from halo_forge.judge.opening import open_judge
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.own_files.code_prompts import requested_unknown_language
+from halo_forge.problems.records.code_prompts import requested_unknown_language
 from halo_forge.problems.storage.prepared import save_facts
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, decode_session, encode_session
@@ -33,7 +34,6 @@ from halo_forge.store.ownership import read_document
 from halo_forge.store.record import ClusterRecord, RunRecord, SandboxRecord
 from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.image_needs import require_tools
-from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, Sample, TestStyle, Turn, Verdict
 from halo_forge.types.events import Listener, Note, NoteKind

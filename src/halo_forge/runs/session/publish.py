@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import HOW_TO_RESUME, EngineError, NeedsNewRun, ResultFileError, StoreError, pluralise
 from halo_forge.problems import ProblemSet
-from halo_forge.problems.own_files.jsonl import to_stored
+from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.report.tracking.logged import LoggedRecords
 from halo_forge.report.tracking.post import post

@@ -31,8 +31,8 @@ from halo_forge.sandbox.environment import (
 from halo_forge.sandbox.spawned import become_subreaper
 from halo_forge.sandbox.supervise import Gauge, supervise
 from halo_forge.sandbox.zygote import confinement
-from halo_forge.sandbox.zygote.host import ZygoteFailed
-from halo_forge.sandbox.zygote.job import ZygotePool
+from halo_forge.sandbox.zygote_host import ZygoteFailed
+from halo_forge.sandbox.zygote_job import ZygotePool
 from halo_forge.types import Execution
 
 _MAX_ATTEMPTS = 3  # others may kill a zygote, or delete its files

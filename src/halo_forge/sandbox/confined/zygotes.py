@@ -26,12 +26,12 @@ from halo_forge.sandbox.confined import calls, mounts
 from halo_forge.sandbox.confined.directory import ROLES, ZygoteDirectory
 from halo_forge.sandbox.disturbances import WatchedPaths
 from halo_forge.sandbox.environment import PATH, environment, find_tool, input_file
-from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, spawn_zygote
-from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.sandbox.zygote.view import DEVICE, READ
+from halo_forge.sandbox.zygote_host import NoZygotes, RunningZygote, spawn_zygote
+from halo_forge.sandbox.zygote_job import ForkedProcess
 
 _START_CODE = (
-    "import sys; sys.path.append(sys.argv[1]); from zygote.confined import exec_programs; "
+    "import sys; sys.path.append(sys.argv[1]); from zygote.forking import exec_programs; "
     "exec_programs(int(sys.argv[2]))"
 )
 _UNUSED_LIMITS = ResourceLimits(cpu_s=0, memory_mb=0, output_bytes=0, file_mb=0, tmp_mb=0, processes=0)

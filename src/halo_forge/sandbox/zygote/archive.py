@@ -51,6 +51,6 @@ def zipped(files: Mapping[str, bytes]) -> bytes:
 ZYGOTE_PACKAGE = __name__.rpartition(".")[0]
 _CONFINED_MODULES = ("confined", "confinement", "monitor", "caller", "view")
 _HANDLER_MODULES = ("file_calls", "process_calls", "socket_calls")
-_COMMON_MODULES = ("__init__", "forking", "isolation", "messages", "server", "syscalls")
+_COMMON_MODULES = ("__init__", "forker", "forking", "isolation", "messages", "server", "syscalls")
 ZYGOTE = (*_COMMON_MODULES, "namespaced", *_CONFINED_MODULES, *_HANDLER_MODULES)
 """The modules of this package that run in the sandbox."""

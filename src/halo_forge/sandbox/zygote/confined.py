@@ -13,12 +13,11 @@ import os
 import resource
 import select
 import time
-from _signal import SIG_DFL, SIGPIPE, SIGXFSZ, signal  # type: ignore[import-not-found]
 from _socket import AF_UNIX, SOCK_SEQPACKET, socketpair
 from _socket import socket as Socket
 
 from . import confinement, isolation
-from .forking import Forker, fail_to_start, split_program, wait_for_job
+from .forker import Forker
 from .messages import readable, receive, send
 from .monitor import Monitor
 from .process_calls import children, end_processes
@@ -40,17 +39,6 @@ _WHY_NO_LISTENER: dict[int | None, str] = {
     errno.EBUSY: "another program monitors system calls here; in WSL2, set networkingMode=nat in .wslconfig",
     errno.EINVAL: "this kernel has no listeners, as under gVisor; use a VM, or a container with the runtime runc",
 }
-
-
-def exec_programs(control_fd: int) -> None:
-    """Run a zygote whose forks each exec an arbitrary program; see `forking.run_programs`."""
-    program, environment = split_program(wait_for_job(control_fd))
-    for number in (SIGPIPE, SIGXFSZ):  # Python ignores these
-        signal(number, SIG_DFL)
-    try:
-        os.execve(program[0], program, environment)
-    except OSError as error:
-        fail_to_start(program[0], error)
 
 
 class ConfinedForker(Forker):

@@ -1,6 +1,6 @@
 """The zygote of the strict sandbox: a prestarted process that forks for each command, and gives the fork namespaces.
 
-It runs inside bubblewrap. `forking` has the main loop, which calls the methods below, and `isolation` makes the system
+It runs inside bubblewrap. `forker` has the loop, which calls the methods below, and `isolation` makes the system
 calls.
 """
 
@@ -10,7 +10,7 @@ import os
 import time
 
 from . import isolation
-from .forking import Forker
+from .forker import Forker
 from .server import SIGKILL, reap
 
 TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start

@@ -22,8 +22,8 @@ from halo_forge._util.caching.cache import cache_root, file_sha256
 from halo_forge.errors import ToolchainError, convert_errors, os_errors, quote_path
 from halo_forge.host import adding_to_image, container_host
 from halo_forge.solvers.program.definition import Program
-from halo_forge.verifiers.python.interpreter import find_interpreter
-from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE
+from halo_forge.verifiers.tools.interpreter import find_interpreter
+from halo_forge.verifiers.tools.shipped import VISIBLE_INSIDE
 
 _FIRST_WORD = re.compile(r"\s*(?:(?:exec|\w+=\S*)\s+)*([\w./+-]+)(?=\s|\Z)")  # "aider" in "A=1 exec aider --yes"
 _PYTHON = re.compile(r"python[\d.]*")

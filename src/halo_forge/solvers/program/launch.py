@@ -21,7 +21,7 @@ from halo_forge.solvers.program.definition import Program
 from halo_forge.solvers.program.in_flight import InFlight
 from halo_forge.solvers.program.installation import Installation
 from halo_forge.types import Execution
-from halo_forge.verifiers.python.interpreter import own_interpreter
+from halo_forge.verifiers.tools.interpreter import own_interpreter
 from halo_forge.version import PROGRAM_PROMPT_REVISION
 
 VARIABLES = (

@@ -23,14 +23,14 @@ from halo_forge.tasks.dependencies.installed.base import Packages
 from halo_forge.tasks.dependencies.installed.python import installed_files
 from halo_forge.tasks.dependencies.installed.releases import without_older_releases
 from halo_forge.tasks.dependencies.store import Dependency
-from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.function.origins import CommitOrigin, commit_origin, commit_variables
+from halo_forge.tasks.originals import ProjectCopies
 from halo_forge.tasks.project.command import commands_of
 from halo_forge.tasks.workspaces import CommandEnvironment, with_tools
 from halo_forge.types import Execution
 from halo_forge.types.project import Commit, Project, Tree
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.python.interpreter import Interpreter, find_interpreter
+from halo_forge.verifiers.tools.interpreter import Interpreter, find_interpreter
 
 _MAY_BE_COMPILED = re.compile(r"\.(?:[ch](?:c|h|pp|xx)?|pyx|px[di]|rs|f|f90|cu)$")  # C, Cython, Rust, Fortran, CUDA
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from halo_forge.errors import JudgeError
 from halo_forge.tasks.dependencies import store
-from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.tools.interpreter import Interpreter
 
 PYTHON_PACKAGES = "site-packages"
 NODE_PROJECT = "node"  # has the commit's manifests, each with its node_modules

@@ -15,13 +15,13 @@ from typing import Any
 
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits
-from halo_forge.tasks.function.originals import ProjectCopies
+from halo_forge.tasks.originals import ProjectCopies
 from halo_forge.tasks.project.command import archive, tree_archive
 from halo_forge.tasks.project.verifier import project_limits, tree_limits
 from halo_forge.types import Execution, JSONObject
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext
-from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.tools.interpreter import Interpreter
 
 # tests/…, test_a.py, a_test.py, tests.py, conftest.py
 _TEST_FILE = re.compile(r"(?:^|/)(?:tests?/|(?:test_[^/]*|[^/]*_test|tests|conftest)\.py$)")

@@ -22,9 +22,9 @@ from halo_forge.tasks.workspaces import CommandEnvironment, open_tree
 from halo_forge.types import Answer, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.project import PLACEHOLDER
 from halo_forge.verifiers.base import VerdictBuilder, shorten
-from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 from halo_forge.verifiers.registry import shell_tools
+from halo_forge.verifiers.tools.interpreter import find_interpreter
 
 _MAY_NEED_ONE_PROCESS = frozenset({Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT})
 

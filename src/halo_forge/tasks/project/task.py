@@ -14,12 +14,12 @@ from halo_forge.tasks.base import Kind, NeedsSetUp, Normalise, TaskContext
 from halo_forge.tasks.dependencies import packages_of
 from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency
-from halo_forge.tasks.function.originals import ProjectCopies
+from halo_forge.tasks.originals import ProjectCopies
 from halo_forge.tasks.patches import PatchRules, collect_patch
 from halo_forge.tasks.project.applying import files_of
 from halo_forge.tasks.project.command import tree_archive
+from halo_forge.tasks.project.used_tools import naming_commands
 from halo_forge.tasks.project.verifier import ProjectVerifier, project_limits, project_of
-from halo_forge.tasks.used_tools import naming_commands
 from halo_forge.tasks.workspaces import CommandEnvironment, open_tree, with_tools
 from halo_forge.types import Answer, Problem, Sample, Verdict
 from halo_forge.types.project import Project, Tree, matches

@@ -32,7 +32,7 @@ from halo_forge.tasks.project.applying import Patched, apply_patch, files_of
 from halo_forge.tasks.project.command import TestRun, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
 from halo_forge.tasks.project.setup import setup_of
-from halo_forge.tasks.used_tools import naming_commands, versions_used
+from halo_forge.tasks.project.used_tools import naming_commands, versions_used
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import MAX_DETAIL_CHARS, JudgeContext, VerdictBuilder, failure, shorten

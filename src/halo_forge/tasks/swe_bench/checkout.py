@@ -20,7 +20,7 @@ from halo_forge._util.speedups import speedups_enabled
 from halo_forge.errors import JudgeError, convert_errors, last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.tasks.dependencies.store import DependencyError
-from halo_forge.tasks.function.originals import ProjectCopies
+from halo_forge.tasks.originals import ProjectCopies
 from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.clones import Clone, Tick
 from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shorten_line

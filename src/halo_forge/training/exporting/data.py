@@ -14,7 +14,7 @@ from halo_forge._util.readers.files import is_of_a_run
 from halo_forge.errors import UserError, option_of, pluralise, quote_path, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
-from halo_forge.results.reading.result_file import starts_like_result
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.runs.session.inputs import read_ids
 from halo_forge.training.examples.forgeable import warn_of_passes_in_process, without_forgeable
 from halo_forge.training.exporting import rows

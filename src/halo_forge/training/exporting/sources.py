@@ -23,9 +23,9 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.exercism.tracks import TRACKS
 from halo_forge.problems.ids import IdIndex
-from halo_forge.problems.own_files.gaps import reject_infilling_problems
-from halo_forge.problems.own_files.keys import Keys
 from halo_forge.problems.own_files.loaders import refuse_stored_loader
+from halo_forge.problems.records.gaps import reject_infilling_problems
+from halo_forge.problems.records.keys import Keys
 from halo_forge.problems.registry import SET_FILE, is_known_set, load, names, set_name
 from halo_forge.problems.selection import Selection
 from halo_forge.problems.sets import composed, easy_go, humaneval, long_context, mbxp, swe_bench

@@ -18,7 +18,7 @@ from halo_forge.models.hardware.layout import (
     plan_layout,
     sampling_shortage,
 )
-from halo_forge.models.hardware.sizing import check_before_download
+from halo_forge.models.transformers.sizing import check_before_download
 from halo_forge.models.weights.description import ModelDescription
 from halo_forge.models.weights.directories import Checkpoint
 from halo_forge.training.job import TrainSettings, largest_batch, with_many_steps

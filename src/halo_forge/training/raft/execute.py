@@ -35,7 +35,7 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.checks.fingerprints import Fingerprint
 from halo_forge.problems.checks.shown_tests import shown_tests_warning
-from halo_forge.problems.own_files.gaps import reject_infilling_problems
+from halo_forge.problems.records.gaps import reject_infilling_problems
 from halo_forge.report.content.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results import load_results

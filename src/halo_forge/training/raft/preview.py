@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import ModelError, UserError
-from halo_forge.models.hardware.sizing import this_machine
 from halo_forge.models.keeping import Lengths
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ENGINES, ModelSource, as_model_name, find_model, open_engine
+from halo_forge.models.transformers.sizing import this_machine
 from halo_forge.models.weights import gguf
 from halo_forge.models.weights.description import ModelDescription
 from halo_forge.problems import ProblemSet

@@ -41,10 +41,10 @@ from halo_forge.models.prompts.chat_template import QUESTION
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.checks.fingerprints import Fingerprint
-from halo_forge.problems.own_files.fields import Characters, StrictRecord, Text, error_message
+from halo_forge.problems.records.fields import Characters, StrictRecord, Text, error_message
 from halo_forge.problems.registry import is_known_set
 from halo_forge.problems.rows import TEST_COLUMNS, has_tests
-from halo_forge.results.reading.result_file import starts_like_result
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.training.examples.conversations import (
     THOUGHT,
     Conversation,

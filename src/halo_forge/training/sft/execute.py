@@ -20,17 +20,17 @@ from halo_forge._util.readers.loader_names import is_loader
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import StoreError, TrainingError, UserError, convert_errors, pluralise
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.hardware.sizing import this_machine
 from halo_forge.models.preview import missing_download
 from halo_forge.models.prompts.prompt_style import trained_style
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.models.transformers.sizing import this_machine
 from halo_forge.models.weights.description import ModelDescription
 from halo_forge.models.weights.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint, resolve
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.checks.fingerprints import Fingerprint
 from halo_forge.problems.checks.shown_tests import shown_tests_warning
-from halo_forge.problems.own_files.gaps import reject_infilling_problems
+from halo_forge.problems.records.gaps import reject_infilling_problems
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.resuming.digests import verdict_digest
 from halo_forge.runs.session.inputs import download_model, refuse_untrainable, trainable

@@ -21,7 +21,7 @@ from halo_forge._util.text import format_bytes
 from halo_forge.errors import HaloForgeError, TrainingError, first_line, is_out_of_memory, last_line
 from halo_forge.models.base import gc_paused
 from halo_forge.models.hardware.gpu_advice import shared_memory_advice, triton_advice
-from halo_forge.models.hardware.sizing import this_machine
+from halo_forge.models.transformers.sizing import this_machine
 from halo_forge.training.job import Diverged, Job, check_figures, check_losses, prepare_environment
 
 prepare_environment(os.environ)

@@ -1,6 +1,6 @@
 """The programs that judge Python inside the sandbox. They import nothing from halo-forge except each other.
 
-`halo_forge.verifiers.python.shipped` sends them there as one zip file, and they start in `entry`. They have to work
+`halo_forge.verifiers.tools.shipped` sends them there as one zip file, and they start in `entry`. They have to work
 with Python 3.9 and newer. Their terms:
 
 - tester: the trusted process that runs the tests (the *suite*) and writes the report. Start reading at `judging`.

@@ -27,8 +27,16 @@ from .child_processes import solution_codes
 from .judging import load_suite, read_payload
 from .peer import OtherSideGone, exit_process
 from .record import FILE, Record, frames_of, solution_failure
-from .source import SOLUTION_FILE, SOLUTION_MODULE, UNPARSABLE, compile_solution, encode_prelude, referenced_names
-from .suite import CHECK, FIXTURES, AssertionSuite, Suite
+from .source import (
+    CHECK,
+    SOLUTION_FILE,
+    SOLUTION_MODULE,
+    UNPARSABLE,
+    compile_solution,
+    encode_prelude,
+    referenced_names,
+)
+from .suite import FIXTURES, AssertionSuite, Suite
 from .tools import Tools
 
 if TYPE_CHECKING:

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 SOLUTION_MODULE = "solution"
 SOLUTION_FILE, PREAMBLE_FILE = "solution.py", "preamble.py"
+CHECK = "check"  # the function of a suite that tests the function passed to it
+ENDED, FAILED = "<ended>", "<failed>"  # callbacks that get a test's number; programs can't define such names
 UNPARSABLE = (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError)  # what `compile` raises
 _BYTES_ENCODING = "latin-1"  # to carry bytes as text
 # Line starts that do not continue the prompt's function.

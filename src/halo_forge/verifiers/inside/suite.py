@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 from .lending import TESTS_MODULE
 from .peer import OtherSideGone
 from .record import FILE, Record, exception_text
-from .source import PREAMBLE_FILE, SOLUTION_MODULE, prompt_prelude, referenced_names
+from .source import ENDED, FAILED, PREAMBLE_FILE, SOLUTION_MODULE, prompt_prelude, referenced_names
 from .tester import SolutionModule, SolutionProxies
 from .tools import Names, Tools
 
@@ -27,9 +27,7 @@ if TYPE_CHECKING:
     import ast
 
 _STDLIB_MODULES = getattr(sys, "stdlib_module_names", sys.builtin_module_names)  # 3.9 has only the built-in ones
-ENDED, FAILED = "<ended>", "<failed>"  # callbacks that get a test's number; programs can't define such names
 FIXTURES = frozenset({"setUpModule", "tearDownModule"})  # unittest looks for them in the module of a test case
-CHECK = "check"  # the function of a suite that tests the function passed to it
 
 
 class Suite:

@@ -19,8 +19,7 @@ import functools
 from collections.abc import Container, Iterable, Iterator
 from typing import Any
 
-from .source import SOLUTION_MODULE
-from .suite import CHECK, ENDED, FAILED
+from .source import CHECK, ENDED, FAILED, SOLUTION_MODULE
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 # Common names of the parameter through which a test gets the function under test, which is called `candidate` below.

@@ -47,10 +47,10 @@ from halo_forge.verifiers.python.harness import with_harness
 from halo_forge.verifiers.python.in_function import in_function
 from halo_forge.verifiers.python.processes import runs_in_process
 from halo_forge.verifiers.python.reports import SuiteRun, read_report, suite_verdict, why_not_parsed
-from halo_forge.verifiers.python.shipped import pytest_packages
 from halo_forge.verifiers.python.suites import compile_suite, framework_of, skip_asserts, suite_fields
 from halo_forge.verifiers.python.two_passes import judge_in_two_passes
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
+from halo_forge.verifiers.tools.shipped import pytest_packages
 
 _IN_PREAMBLE = b"started preamble"  # the result of a run that ended in the problem's preamble
 _PREAMBLE_FILE = "preamble.py"

@@ -20,10 +20,10 @@ from pathlib import Path
 from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.visible import SYSTEM
-from halo_forge.verifiers.python.interpreter import Interpreter
 from halo_forge.verifiers.tools import parts
 from halo_forge.verifiers.tools.compilers import c_compiler
 from halo_forge.verifiers.tools.installed import InstalledTool, Tool, find_command, find_tool, with_parts
+from halo_forge.verifiers.tools.interpreter import Interpreter
 from halo_forge.verifiers.tools.launchers import Launcher, Launchers
 from halo_forge.verifiers.tools.observing import Launch
 

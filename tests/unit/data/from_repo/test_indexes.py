@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.data.from_repo.commits.runners import installing
+from halo_forge.data.from_repo.commits.packages import installing
 from halo_forge.tasks.dependencies.indexes import node_settings, with_variables
 from halo_forge.tasks.dependencies.python.declared import python_requirements
 from halo_forge.tasks.dependencies.python.installing import PythonInstallation

@@ -11,8 +11,8 @@ import pytest
 
 from halo_forge._util.masking import find_secrets, masked
 from halo_forge.data.from_repo import environments
+from halo_forge.data.from_repo.commits.packages.missing_requirements import package_note
 from halo_forge.data.from_repo.commits.runners.known import PYTEST
-from halo_forge.data.from_repo.commits.runners.missing_requirements import package_note
 from halo_forge.data.from_repo.commits.runners.python_runner import python_runner
 from halo_forge.data.from_repo.history import History
 from halo_forge.data.from_repo.screening import LeftOut, Reason

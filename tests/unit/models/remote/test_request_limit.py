@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.models.remote.limits.server_limits import ServerLimits
+from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.types import FinishReason, Language, Problem, Sample
 from halo_forge.types.usage import Usage
 from support.asking import HASTY, ask

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import Cancelled, ModelError
+from halo_forge.models.built_in import MODELS, BuiltInModel, cache_directory, cached, fetch
 from halo_forge.models.registry import find_model
-from halo_forge.models.weights.built_in import MODELS, BuiltInModel, cache_directory, cached, fetch
 from halo_forge.runs.session.inputs import download_model
 from halo_forge.types.events import Event
 from support.loopback_hub import REVISION, hub_with

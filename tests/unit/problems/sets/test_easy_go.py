@@ -11,8 +11,7 @@ import pytest
 from tools.easy_go import own_problems
 
 from halo_forge.errors import ProblemFileError
-from halo_forge.problems import load_problems
-from halo_forge.problems.own_files import jsonl
+from halo_forge.problems import jsonl, load_problems
 from halo_forge.problems.sets import easy_go
 from halo_forge.training.split import overlap
 

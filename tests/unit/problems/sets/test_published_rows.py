@@ -12,7 +12,7 @@ import pytest
 
 from halo_forge import Judge
 from halo_forge.problems import load_problems
-from halo_forge.problems.datasets.tolerance import from_statement
+from halo_forge.problems.records.tolerance import from_statement
 from halo_forge.problems.rows import read_row
 
 J = json.dumps

@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import ModelError, ProblemFileError
+from halo_forge.models.built_in import MODELS, BuiltInModel
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.models.weights import hub
-from halo_forge.models.weights.built_in import MODELS, BuiltInModel
 from halo_forge.problems import load_problems
 from halo_forge.runs.session import inputs
 from halo_forge.runs.session.inputs import choose_problems, download_model, id_file, load_few_shot, read_ids, trainable

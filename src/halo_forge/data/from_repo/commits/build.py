@@ -18,19 +18,20 @@ from halo_forge.data.from_repo.commits.candidates import find_candidates
 from halo_forge.data.from_repo.commits.fairness.describing import Describer, destination_note
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.maker import Draft, ScreenedCommit, TaskMaker, id_of
+from halo_forge.data.from_repo.commits.packages.in_container import with_newest_packages
+from halo_forge.data.from_repo.commits.packages.installing import Installer
+from halo_forge.data.from_repo.commits.packages.missing_requirements import may_need_other_packages, package_note
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.rechecking import installed_versions, recheck_tasks, reinstall_packages
-from halo_forge.data.from_repo.commits.runners.in_container import with_newest_packages
-from halo_forge.data.from_repo.commits.runners.installing import Installer
-from halo_forge.data.from_repo.commits.runners.missing_requirements import may_need_other_packages, package_note
+from halo_forge.data.from_repo.commits.runner_choice import RunnerChooser
 from halo_forge.data.from_repo.commits.runners.recognition import RecognisedRunners, not_run_note, recognise
-from halo_forge.data.from_repo.commits.runners.runner_choice import RunnerChooser
 from halo_forge.data.from_repo.commits.trees import TreeReader
 from halo_forge.data.from_repo.folder import LastCheck, Manifest, SetFolder
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import UserError, pluralise, stop_if_cancelled
 from halo_forge.host import container_host
+from halo_forge.judge.opening import open_judge
 from halo_forge.models.registry import find_model
 from halo_forge.problems.projects.objects import OBJECTS, Objects
 from halo_forge.store.files import store_errors
@@ -45,7 +46,6 @@ from halo_forge.tasks.function.origins import (
     restorer,
     setup_key,
 )
-from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Counted, Listener, Note
 from halo_forge.types.project import Tree

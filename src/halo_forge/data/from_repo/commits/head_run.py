@@ -14,12 +14,12 @@ import psutil
 from halo_forge._util.caching.cache import cache_path
 from halo_forge.data.from_repo.commits.change import is_source
 from halo_forge.data.from_repo.commits.nearby import files_that_ran
-from halo_forge.data.from_repo.commits.projects import ProjectFactory
-from halo_forge.data.from_repo.commits.runners.missing_requirements import (
+from halo_forge.data.from_repo.commits.packages.missing_requirements import (
     build_advice,
     missing_requirements,
     withheld_note,
 )
+from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.runners.suites import CommandSet
 from halo_forge.data.from_repo.commits.trees import CommitFiles
 from halo_forge.data.from_repo.commits.trials import RepeatedRun, best_run, run_repeated

@@ -20,15 +20,15 @@ from halo_forge.data.from_repo.commits.fairness.mocks import mocking_tests
 from halo_forge.data.from_repo.commits.head_run import WorkingRunner
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.nearby import nearby_test_files
-from halo_forge.data.from_repo.commits.reworking import reworking_commits
-from halo_forge.data.from_repo.commits.roles import is_generated, roles_of
-from halo_forge.data.from_repo.commits.runners.installing import Installer
-from halo_forge.data.from_repo.commits.runners.missing_requirements import (
+from halo_forge.data.from_repo.commits.packages.installing import Installer
+from halo_forge.data.from_repo.commits.packages.missing_requirements import (
     lacks_a_package,
     may_need_other_packages,
     with_changed_package,
 )
-from halo_forge.data.from_repo.commits.runners.runner_choice import RunnerChooser
+from halo_forge.data.from_repo.commits.reworking import reworking_commits
+from halo_forge.data.from_repo.commits.roles import is_generated, roles_of
+from halo_forge.data.from_repo.commits.runner_choice import RunnerChooser
 from halo_forge.data.from_repo.commits.runners.suites import CommandSet
 from halo_forge.data.from_repo.commits.screening import CommitScreening, TaskTests
 from halo_forge.data.from_repo.commits.trees import CommitFiles, TreeReader

@@ -15,10 +15,10 @@ from halo_forge.data.from_repo.commits.runners.suites import CommandSet, Suites
 from halo_forge.data.from_repo.files import import_roots
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.errors import ToolchainError, UserError, stop_if_cancelled
+from halo_forge.judge.opening import OpenJudge
 from halo_forge.problems.projects.commits import commit_project
 from halo_forge.sandbox.base import Tier
 from halo_forge.tasks.commit.verifier import CommitVerifier
-from halo_forge.tasks.opening import OpenJudge
 from halo_forge.types import Problem
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Commit, Project, Roles, Tree

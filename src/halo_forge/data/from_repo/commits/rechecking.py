@@ -11,9 +11,9 @@ from contextlib import suppress
 
 from halo_forge.data.from_repo.commits.log import Log
 from halo_forge.data.from_repo.commits.maker import id_of
+from halo_forge.data.from_repo.commits.packages.installing import Installer
+from halo_forge.data.from_repo.commits.packages.missing_requirements import may_need_other_packages
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
-from halo_forge.data.from_repo.commits.runners.installing import Installer
-from halo_forge.data.from_repo.commits.runners.missing_requirements import may_need_other_packages
 from halo_forge.data.from_repo.commits.trees import TreeReader
 from halo_forge.data.from_repo.folder import SetFolder
 from halo_forge.errors import JudgeError, pluralise

@@ -33,8 +33,8 @@ from halo_forge.models.remote.apis.plain_events import PlainEvent
 from halo_forge.models.remote.apis.token_counts import read_seconds, read_timings, read_usage
 from halo_forge.models.remote.apis.tool_calls import UNPARSED_CALL
 from halo_forge.models.remote.failures import AnswerFailed, BrokenStream, EmptyAnswer, one_line, reports_server_fault
-from halo_forge.models.remote.limits.server_limits import SLACK_TOKENS
 from halo_forge.models.remote.running import StreamReport
+from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.remote.services import TIER_FIELD
 from halo_forge.types import FinishReason, JSONObject
 from halo_forge.types.thinking import THINK, has_unfinished_thinking, thinks

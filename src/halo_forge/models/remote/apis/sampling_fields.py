@@ -7,7 +7,7 @@ from enum import Enum, auto
 from halo_forge.errors import ModelError, option_of
 from halo_forge.models.base import LLAMACPP_NAMES, LLAMACPP_SAMPLER_ORDER, OFF_VALUES, SamplingSettings
 from halo_forge.models.controls import CONTROLS, Backend
-from halo_forge.models.llamacpp import negligible_tokens
+from halo_forge.models.decoding import negligible_tokens
 from halo_forge.models.prompts import fim
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, SGLANG, VLLM, Api, ServedModel
 from halo_forge.types import JSONObject

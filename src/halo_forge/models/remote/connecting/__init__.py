@@ -1,1 +1,1 @@
-"""Reaches a server: its address and key, the connection, and HTTP with retries."""
+"""Reaches a server: its address and credentials, the connection, and HTTP with retries."""

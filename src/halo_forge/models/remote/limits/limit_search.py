@@ -15,9 +15,9 @@ from dataclasses import dataclass, replace
 from halo_forge.errors import GenerationStopped
 from halo_forge.models.messages import Prompt, Request
 from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_throttling
-from halo_forge.models.remote.limits.server_limits import SLACK_TOKENS, ServerLimits
 from halo_forge.models.remote.sender import CONTROL_QUESTION, Sender
 from halo_forge.models.remote.server_kinds import MIN_TOKEN_LIMIT
+from halo_forge.models.remote.server_limits import SLACK_TOKENS, ServerLimits
 
 MAX_CONTROLS = 300
 # How often a temporary error has to repeat. If a fifth of all requests fail by chance, ...

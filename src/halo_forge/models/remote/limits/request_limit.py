@@ -20,10 +20,10 @@ from halo_forge.models.messages import Request
 from halo_forge.models.remote.apis.reply import Choice
 from halo_forge.models.remote.failures import AnswerFailed, Failure, RequestRejected, TransientError, is_throttling
 from halo_forge.models.remote.limits.limit_search import MAX_CONTROLS, LimitSearch, stated_limit
-from halo_forge.models.remote.limits.server_limits import SLACK_TOKENS, ServerLimits
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.sender import Sender, tokens_left
 from halo_forge.models.remote.server_kinds import MIN_TOKEN_LIMIT, Api, Overflow
+from halo_forge.models.remote.server_limits import SLACK_TOKENS, ServerLimits
 from halo_forge.models.token_limit import ANSWER_TOKENS
 from halo_forge.types import FinishReason, PromptStyle
 

@@ -1,6 +1,6 @@
 """Finds the import hooks and compiled modules that installing a Python project has left, so that they can be hidden.
 
-Its ``.py`` files are hidden by `halo_forge.tasks.function.originals`. The project's metadata and scripts stay visible.
+Its ``.py`` files are hidden by `halo_forge.tasks.originals`. The project's metadata and scripts stay visible.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from halo_forge.tasks.dependencies.indexes import without_values
 from halo_forge.tasks.dependencies.python.declared import Package, Requirements, requirements_in
 from halo_forge.tasks.dependencies.python.installing import PythonInstallation, require_uv
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError
-from halo_forge.verifiers.python.interpreter import own_interpreter
+from halo_forge.verifiers.tools.interpreter import own_interpreter
 
 _PYTEST = Requirements((Package("pytest"),), is_locked=False)
 

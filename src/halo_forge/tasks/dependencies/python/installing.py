@@ -17,7 +17,7 @@ from halo_forge.errors import UserError
 from halo_forge.tasks.dependencies.indexes import Index, with_variables
 from halo_forge.tasks.dependencies.python.declared import Package, Requirements
 from halo_forge.tasks.dependencies.store import DependencyError, run_client
-from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.tools.interpreter import Interpreter
 
 # Only a project can tie a package to an index. As a workspace, it keeps uv from looking for one in parent directories.
 _PROJECT = (

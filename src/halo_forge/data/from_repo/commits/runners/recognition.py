@@ -18,7 +18,7 @@ from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.tasks.function.jobs import require_pytest
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree
-from halo_forge.verifiers.python.interpreter import find_interpreter
+from halo_forge.verifiers.tools.interpreter import find_interpreter
 
 
 @dataclass(slots=True)

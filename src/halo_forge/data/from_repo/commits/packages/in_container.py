@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from halo_forge._util.image_parts import require_parts
 from halo_forge.data.from_repo.commits.log import Log
-from halo_forge.data.from_repo.commits.runners.installing import download_packages, install_node_project, node_clients
+from halo_forge.data.from_repo.commits.packages.installing import download_packages, install_node_project, node_clients
 from halo_forge.data.from_repo.commits.runners.known import PYTEST
 from halo_forge.data.from_repo.commits.runners.recognition import detect_runners
 from halo_forge.data.from_repo.commits.runners.suites import count_test_files

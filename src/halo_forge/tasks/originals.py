@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from halo_forge.sandbox.visible import SYSTEM, hidden_below
 from halo_forge.types.project import Tree
-from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.tools.interpreter import Interpreter
 
 MANIFEST = "from-repo.json"
 """The name of the file that marks a folder as a problem set from a repository."""

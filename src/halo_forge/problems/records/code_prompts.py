@@ -13,7 +13,7 @@ from pathlib import PurePosixPath
 from halo_forge._util import python_syntax
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.syntax import CERTAIN_CODE
-from halo_forge.problems.own_files.fields import is_prose
+from halo_forge.problems.records.fields import is_prose
 from halo_forge.types import JSONObject
 from halo_forge.types.languages import (
     LANGUAGE_BY_EXTENSION,

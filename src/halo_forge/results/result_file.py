@@ -22,7 +22,7 @@ from halo_forge._util.readers.decoding import decode
 from halo_forge._util.readers.files import ByteStream, Record, Source, read_records, stem
 from halo_forge._util.readers.json_errors import describe_json_error, trailing_comma
 from halo_forge.errors import json_type, quote
-from halo_forge.problems.own_files.fields import error_message, number_as_text, whole_number
+from halo_forge.problems.records.fields import error_message, number_as_text, whole_number
 from halo_forge.problems.samples.formats import ID_KEYS, PATCH_KEY, parse_count
 from halo_forge.results.schema import ProblemCount, Result, TokenCount
 from halo_forge.types import JSONObject, Outcome

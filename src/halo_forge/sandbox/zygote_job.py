@@ -25,8 +25,8 @@ from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, Zygote
 from halo_forge.sandbox.environment import MEBIBYTE, RLIMITS, Descriptors, environment, rlimits
 from halo_forge.sandbox.spawned import kill_process
-from halo_forge.sandbox.zygote.host import NoZygotes, RunningZygote, ZygoteFailed
 from halo_forge.sandbox.zygote.messages import FIRST_NAMED, MAX_BYTES
+from halo_forge.sandbox.zygote_host import NoZygotes, RunningZygote, ZygoteFailed
 from halo_forge.types import Execution
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from typing import Annotated
 from pydantic import BeforeValidator
 
 from halo_forge.errors import quote
-from halo_forge.problems.own_files.fields import Characters, ClosedRecord, Code, Identifier, Label
+from halo_forge.problems.records.fields import Characters, ClosedRecord, Code, Identifier, Label
 from halo_forge.types import Checker, Convention, Language
 from halo_forge.types.languages import NAMES
 

@@ -15,10 +15,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from halo_forge.problems.datasets import tolerance
-from halo_forge.problems.datasets.unpack import Unreadable, as_json, as_python, parse_literal
-from halo_forge.problems.own_files.code_prompts import parse_python
-from halo_forge.problems.own_files.fields import defines_check
+from halo_forge.problems.records import tolerance
+from halo_forge.problems.records.code_prompts import parse_python
+from halo_forge.problems.records.fields import defines_check
+from halo_forge.problems.records.unpack import Unreadable, as_json, as_python, parse_literal
 from halo_forge.types import JSONObject
 from halo_forge.types.calls import Call, Calls
 from halo_forge.verifiers.inside.names import free_names

@@ -17,7 +17,7 @@ from typing import Any
 
 from halo_forge._util import python_syntax
 from halo_forge.errors import convert_errors
-from halo_forge.problems.datasets.pickles import plain_data
+from halo_forge.problems.records.pickles import plain_data
 
 MAX_UNPACKED_BYTES = 512 * 1024 * 1024
 _MAX_LITERAL_CHARS = 64 * 1024 * 1024

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from halo_forge.errors import UserError, did_you_mean, first_few
-from halo_forge.problems.datasets.unpack import Unreadable, decode_value
+from halo_forge.problems.records.unpack import Unreadable, decode_value
 from halo_forge.types import JSONObject
 
 SAMPLE_FIELDS = ("answer", "completion", "problem_id")

@@ -24,8 +24,9 @@ from halo_forge.host import Host, container_host
 from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.zygote.archive import zipped
-from halo_forge.verifiers.python import describe
-from halo_forge.verifiers.python.shipped import (
+from halo_forge.verifiers.tools import describe_python
+from halo_forge.verifiers.tools.parts import links_followed, refuse_home
+from halo_forge.verifiers.tools.shipped import (
     ARCHIVE,
     START,
     START_ZYGOTE,
@@ -35,7 +36,6 @@ from halo_forge.verifiers.python.shipped import (
     install_prefix,
     sources,
 )
-from halo_forge.verifiers.tools.parts import links_followed, refuse_home
 
 _TIMEOUT_S = 120
 _ENV = {"PYTHONHASHSEED": "0"}
@@ -128,7 +128,7 @@ def find_interpreter(location: str, title: str | None = None) -> Interpreter:
         raise ToolchainError(f"{label}: there is no Python ({python}); name an environment (python3 -m venv ENV)")
     try:
         completed = subprocess.run(
-            [python, "-I", "-S", "-B", describe.__file__],
+            [python, "-I", "-S", "-B", describe_python.__file__],
             input=json.dumps(sources()),
             capture_output=True,
             text=True,
@@ -142,8 +142,8 @@ def find_interpreter(location: str, title: str | None = None) -> Interpreter:
         raise ToolchainError(f"{label}: this Python does not work: {reason}") from None
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
         raise ToolchainError(f"{label}: this is not a working Python: {error}") from None
-    if "executable" not in description:  # `describe` omits it for a Python that is too old, or is not CPython
-        oldest = ".".join(map(str, describe.OLDEST))
+    if "executable" not in description:  # `describe_python` omits it for a Python that is too old, or is not CPython
+        oldest = ".".join(map(str, describe_python.OLDEST))
         raise ToolchainError(
             f"{label}: it is {implementation} {version}; make the environment with CPython {oldest} or newer"
         )

@@ -27,17 +27,19 @@ from halo_forge.errors import ProblemFileError, closest, convert_errors, quote
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.cases import OUTPUT_KEYS, problem_of
 from halo_forge.problems.cases.base import Cases, Form
-from halo_forge.problems.datasets.judging import preamble_for
-from halo_forge.problems.datasets.unpack import Unreadable
 from halo_forge.problems.ids import positional_id
-from halo_forge.problems.own_files.checker_keys import CheckerKey, read_checker
-from halo_forge.problems.own_files.code_prompts import (
+from halo_forge.problems.projects.commits import CommitRecord, with_commit
+from halo_forge.problems.projects.keys import ProjectRecord, load_tree, read_project
+from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
+from halo_forge.problems.projects.objects import objects_of
+from halo_forge.problems.records.checker_keys import CheckerKey, read_checker
+from halo_forge.problems.records.code_prompts import (
     ends_in_empty_function,
     language_of_code,
     language_of_tests,
     requested_language,
 )
-from halo_forge.problems.own_files.fields import (
+from halo_forge.problems.records.fields import (
     Characters,
     ClosedRecord,
     Code,
@@ -51,13 +53,11 @@ from halo_forge.problems.own_files.fields import (
     defines_check,
     whole_number,
 )
-from halo_forge.problems.own_files.gaps import prefix_as_prompt, prompt_for_display, with_suffix
-from halo_forge.problems.projects.commits import CommitRecord, with_commit
-from halo_forge.problems.projects.keys import ProjectRecord, load_tree, read_project
-from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
-from halo_forge.problems.projects.objects import objects_of
+from halo_forge.problems.records.gaps import prefix_as_prompt, prompt_for_display, with_suffix
+from halo_forge.problems.records.judging import preamble_for
+from halo_forge.problems.records.unpack import Unreadable
 from halo_forge.problems.references import new_test_sources, stored_work
-from halo_forge.problems.storage.spill import size_of_tests
+from halo_forge.problems.spill import size_of_tests
 from halo_forge.solvers.naming import hint_for
 from halo_forge.types import (
     Case,
@@ -423,7 +423,7 @@ FORMAT = Format(
 def shipped_set(name: str, file: str, count: int | None = None) -> ProblemSet:
     """The first `count` problems of one of halo-forge's own files in ``data/``, or all of them."""
     source = Source(name, ProblemFileError)
-    with open_file(str(Path(__file__).parents[1] / "data" / file), source) as stream:
+    with open_file(str(Path(__file__).parent / "data" / file), source) as stream:
         records = islice(read_records(stream, source), count)
         return build_set(name, f"halo-forge {__version__}", records, FORMAT, source)
 

@@ -13,7 +13,7 @@ from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Language
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.config import JudgeConfig
-from halo_forge.verifiers.python.interpreter import find_interpreter
+from halo_forge.verifiers.tools.interpreter import find_interpreter
 
 
 class OpenJudge(Closeable):
