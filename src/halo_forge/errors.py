@@ -329,8 +329,8 @@ def option_of(name: str) -> str:
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
     """The closest of `known`, as a part of an error message; empty if none is close."""
-    matches = difflib.get_close_matches(word, list(known), n=1)
-    return f" (did you mean '{matches[0]}'?)" if matches else ""
+    match = closest(word, known)
+    return "" if match is None else f" (did you mean '{match}'?)"
 
 
 def first_few(names: Sequence[str], limit: int) -> str:

@@ -20,7 +20,7 @@ from pydantic import ValidationError
 from halo_forge._util.privacy import without_home
 from halo_forge._util.readers.decoding import decode
 from halo_forge._util.readers.files import ByteStream, Record, Source, read_records, stem
-from halo_forge._util.readers.json_errors import describe_json_error, trailing_comma
+from halo_forge._util.readers.json_errors import describe_json_error, is_trailing_comma
 from halo_forge.errors import json_type, quote
 from halo_forge.problems.records.fields import error_message, number_as_text, whole_number
 from halo_forge.problems.samples.formats import ID_KEYS, PATCH_KEY, parse_count
@@ -80,7 +80,7 @@ def parse_object(text: str, source: Source) -> JSONObject:
         data = json.loads(text)
     except (ValueError, RecursionError) as error:
         advice = "name a result file of halo-forge, or a NAME_results.jsonl"
-        if isinstance(error, json.JSONDecodeError) and trailing_comma(error) is not None:
+        if isinstance(error, json.JSONDecodeError) and is_trailing_comma(error):
             advice = "remove it"
         raise source.invalid(f"not JSON ({describe_json_error(error)}); {advice}") from None
     if not isinstance(data, dict):

@@ -24,7 +24,7 @@ from typing import Any
 
 from halo_forge._util.readers import spreadsheets, tables
 from halo_forge._util.readers.decoding import NUL_MESSAGE, decode
-from halo_forge._util.readers.json_errors import describe_json_error, trailing_comma
+from halo_forge._util.readers.json_errors import describe_json_error, is_trailing_comma
 from halo_forge._util.readers.records import Item as Item
 from halo_forge._util.readers.records import Record as Record  # re-exported, because every reader needs these too
 from halo_forge._util.readers.records import Source as Source
@@ -321,7 +321,7 @@ def _parse_json(text: str, source: Source, line_number: int | None = None) -> tu
     except json.JSONDecodeError as error:
         is_whole_file = line_number is None
         reason = f"not JSON: {describe_json_error(error, with_line=is_whole_file)}"
-        if trailing_comma(error) is not None:
+        if is_trailing_comma(error):
             message = f"{reason}; remove it"
         elif is_whole_file and text.lstrip().startswith("["):
             message = f"{reason}; it begins with '[', so it has to be one JSON list"
