@@ -27,7 +27,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from operator import truediv
 
-import httpx
+import httpx2
 from machine import measured_on
 
 from halo_forge import Judge
@@ -95,7 +95,7 @@ def main() -> None:
     load = os.getloadavg()[0]
     numbers = itertools.count()
     problems = itertools.cycle(load_problems("composed").problems)
-    with Judge() as judge, halo_forge_serve() as address, httpx.Client(timeout=TIMEOUT_S, trust_env=False) as client:
+    with Judge() as judge, halo_forge_serve() as address, httpx2.Client(timeout=TIMEOUT_S, trust_env=False) as client:
 
         def by_judge(answer: str, problem: Problem) -> float | None:
             return judge(answer, tests=problem.tests).score

@@ -19,7 +19,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
-import httpx
+import httpx2
 
 import halo_forge as hf
 from support.agents import FIX, project
@@ -74,7 +74,7 @@ def through_verifiers(python: str, directory: Path) -> list[Played]:
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
         try:
             url = next(found[0] for line in server.stderr or () if (found := re.search(r"http://[\d.:]+\d", line)))
-            rows.write_text(httpx.get(f"{url}/rows", auth=("any", TOKEN), trust_env=False).text)
+            rows.write_text(httpx2.get(f"{url}/rows", auth=("any", TOKEN), trust_env=False).text)
             client = [python, "-c", CLIENT, url, TOKEN, str(rows), json.dumps(EPISODES)]
             output = subprocess.check_output(client, env={**os.environ, "NO_PROXY": "127.0.0.1"})
         finally:

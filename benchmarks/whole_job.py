@@ -27,7 +27,7 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
 
-import httpx
+import httpx2
 import psutil
 from machine import measured_on
 
@@ -95,7 +95,7 @@ def measure(name: str, given: argparse.Namespace) -> tuple[float, float, str]:
             subprocess.run(command, cwd=folder, env=environment, check=True, stdout=sys.stderr)
             harness_s = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
             server_s = sum(psutil.Process(server.pid).cpu_times()[:2])
-            metrics = httpx.get(f"http://127.0.0.1:{port}/metrics").text
+            metrics = httpx2.get(f"http://127.0.0.1:{port}/metrics").text
         finally:
             server.terminate()
             server.wait()
@@ -106,8 +106,8 @@ def measure(name: str, given: argparse.Namespace) -> tuple[float, float, str]:
 
 def is_ready(url: str) -> bool:
     try:
-        return httpx.get(url).is_success
-    except httpx.HTTPError:
+        return httpx2.get(url).is_success
+    except httpx2.HTTPError:
         return False
 
 

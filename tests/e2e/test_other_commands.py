@@ -16,7 +16,7 @@ from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge import __version__
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 
-HEAVY = ("aiohttp", "httpx", "jinja2", "numpy", "psutil", "scipy", "torch", "transformers", "xllamacpp")
+HEAVY = ("aiohttp", "httpx2", "jinja2", "numpy", "psutil", "scipy", "torch", "transformers", "xllamacpp")
 
 
 def test_version(halo: CommandLine) -> None:

@@ -9,7 +9,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from halo_forge.models.base import SamplingSettings
@@ -78,7 +78,9 @@ def greedy_text(server: Installed, tokens: int) -> str:
     """The answer to a request that halo-forge has no part in."""
     messages = chat_messages(load_problems("p.jsonl").problems[0], SamplingSettings())
     body = {"model": server.asked_as, "messages": messages, "temperature": 0, "max_tokens": tokens}
-    reply = httpx.post(f"{server.url}/chat/completions", json=body, headers=AUTHORIZED, timeout=LONG_S, trust_env=False)
+    reply = httpx2.post(
+        f"{server.url}/chat/completions", json=body, headers=AUTHORIZED, timeout=LONG_S, trust_env=False
+    )
     return str(reply.raise_for_status().json()["choices"][0]["message"]["content"])
 
 

@@ -20,7 +20,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from halo_forge._util.network import tls_context
@@ -153,8 +153,8 @@ def started(command: Sequence[str], env: Mapping[str, str], port: int, folder: P
 def _answers(server: RealServer) -> bool:
     try:
         url = f"{server.root}/v1/models"
-        reply = httpx.get(url, headers=AUTHORIZED, verify=tls_context(), trust_env=False, timeout=60)
-    except httpx.TransportError:
+        reply = httpx2.get(url, headers=AUTHORIZED, verify=tls_context(), trust_env=False, timeout=60)
+    except httpx2.TransportError:
         return False
     return reply.is_success
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-import httpx
+import httpx2
 
 from support import real_servers
 from support.serving import Act, Body, Server, error, serving
@@ -74,7 +74,7 @@ def strict_model(
     def forward(_number: int, body: Body) -> Act:
         line = choose(body)
         more = {"logit_bias": [[numbers[line.text], _BIAS]], "temperature": 0, "max_tokens": 1 if line.is_cut else 8}
-        response = httpx.post(f"{real.root}/v1/chat/completions", json=body | more, trust_env=False, timeout=None)
+        response = httpx2.post(f"{real.root}/v1/chat/completions", json=body | more, trust_env=False, timeout=None)
         content = response.content
         if b"proxy error" in content:  # no other status would end the run at once
             return error(401, "llama-server has crashed, as it does if a call does not follow its grammar")

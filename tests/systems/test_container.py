@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from e2e.conftest import CommandLine
@@ -117,7 +117,7 @@ def test_the_judge_is_served_on_this_machine(halo: CommandLine) -> None:
         try:
             url = next(line for line in process.stderr if "listening on" in line).split()[2].rstrip(";")
             request = {"code": "print(6 * 7)", "language": "python"}
-            reply = httpx.post(f"{url}/run_code", json=request, timeout=LONG_S, trust_env=False).json()
+            reply = httpx2.post(f"{url}/run_code", json=request, timeout=LONG_S, trust_env=False).json()
         finally:
             process.terminate()
     assert (reply["run_result"]["stdout"], process.returncode) == ("42\n", 130)

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-import httpx
+import httpx2
 
 from support import services
 from support.limited import REFUSALS, Limited, Noisy, task
@@ -153,7 +153,7 @@ def routes(version: Version, _older: Version) -> Facts:
 
 def _facts_of_routes(url: str) -> Facts:
     def post(route: str, key: str, **body: object) -> object:
-        reply = httpx.post(url + route, json=body, timeout=_HANG_S, trust_env=False)
+        reply = httpx2.post(url + route, json=body, timeout=_HANG_S, trust_env=False)
         return reply.json()[key] if reply.is_success else f"HTTP {reply.status_code}"
 
     facts = {"/run_code": post("/run_code", "status", code="print(1)", language="python")}

@@ -25,7 +25,7 @@ pytest.importorskip("peft", reason="engine transformers is not installed (peft)"
 pytest.importorskip("gguf", reason="the model cannot be unpacked for transformers (gguf)")
 
 import gguf
-import httpx
+import httpx2
 import numpy as np
 import transformers
 
@@ -92,7 +92,7 @@ def test_llama_cpp_renders_the_same_prompt(
     """llama.cpp has a reader of chat templates of its own; what both make of a conversation is compared as text."""
     known = PromptTokenizer(transformers.AutoTokenizer.from_pretrained(small_directory), set(), settings, "here")
     for problem in problems(PromptStyle.CHAT):
-        answer = httpx.post(
+        answer = httpx2.post(
             f"{small_server}/apply-template", json={"messages": chat_messages(problem, settings)},
             headers={"Authorization": f"Bearer {LLAMA_KEY}"}, timeout=LONG_S,
         )  # fmt: skip

@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from halo_forge.models.messages import Prompt
@@ -174,7 +174,9 @@ def test_the_bridge_makes_the_same_prompt_of_a_request_as_llama_server(llama_ser
     def post(path: str, body: Any) -> Any:
         sent = {"model": "good", "max_tokens": 1, "max_output_tokens": 1, **body}
         return (
-            httpx.post(f"{llama_server.root}/{path}", json=sent, trust_env=False, timeout=300).raise_for_status().json()
+            httpx2.post(f"{llama_server.root}/{path}", json=sent, trust_env=False, timeout=300)
+            .raise_for_status()
+            .json()
         )
 
     body = json.dumps(REQUESTS[api]).replace("One.", f"Sent to {api}.")

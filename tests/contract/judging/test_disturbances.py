@@ -13,7 +13,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from halo_forge._util.caching.cache import own_entries, part_directory, remove_directory
@@ -98,7 +98,7 @@ def test_a_broken_compiler_is_an_error_of_the_server(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
     async def reward(server: JudgeServer, answer: str) -> tuple[int, Any]:
-        async with httpx.AsyncClient(transport=httpx.ASGITransport(server.app()), base_url="http://judge") as client:
+        async with httpx2.AsyncClient(transport=httpx2.ASGITransport(server.app()), base_url="http://judge") as client:
             response = await client.post("/get_reward", json={"response": answer, "label": C_PROBLEM})
         return response.status_code, response.json()
 

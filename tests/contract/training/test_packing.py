@@ -27,7 +27,7 @@ pytest.importorskip("peft", reason="engine transformers is not installed (peft)"
 pytest.importorskip("gguf", reason="GGUF files cannot be written (gguf)")
 
 import gguf
-import httpx
+import httpx2
 import numpy as np
 import torch
 import transformers
@@ -50,7 +50,7 @@ short_model = partial(random_model, vocab_size=WORDS)
 def logprobs(file: Path, tokens: list[int]) -> dict[int, float]:
     """llama.cpp's log-probabilities of the likeliest next tokens."""
     with llama_serving(file) as address:
-        answer = httpx.post(
+        answer = httpx2.post(
             f"{address}/completion", timeout=60, headers={"Authorization": f"Bearer {LLAMA_KEY}"},
             json={"prompt": tokens, "n_predict": 1, "n_probs": 50, "temperature": 0.0},
         )  # fmt: skip

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 import yaml
 
@@ -28,7 +28,7 @@ SESSIONS, IDLE_S = 2, 3
 
 
 @contextmanager
-def serving_episodes(folder: Path, *options: str) -> Iterator[httpx.Client]:
+def serving_episodes(folder: Path, *options: str) -> Iterator[httpx2.Client]:
     """A client of a new server, which has the usual soft limit of open files."""
     CommandLine(folder).write("p.jsonl", project("a"), project("broken", reference={"twice.py": "raise ValueError\n"}))
     command = ["prlimit", "--nofile=1024:", str(HALO_FORGE), "serve", "--port", "0", "--token", "secret", *options]
@@ -36,8 +36,8 @@ def serving_episodes(folder: Path, *options: str) -> Iterator[httpx.Client]:
         assert process.stderr is not None
         try:
             url = next(found[0] for line in process.stderr if (found := re.search(r"http://127\.0\.0\.1:\d+", line)))
-            unlimited = httpx.Limits(max_connections=None, max_keepalive_connections=0)
-            with httpx.Client(
+            unlimited = httpx2.Limits(max_connections=None, max_keepalive_connections=0)
+            with httpx2.Client(
                 base_url=url, auth=("any", "secret"), timeout=LONG_S, limits=unlimited, trust_env=False
             ) as client:
                 yield client
@@ -53,7 +53,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def server(folder: Path) -> Iterator[httpx.Client]:
+def server(folder: Path) -> Iterator[httpx2.Client]:
     options = ("--sessions", str(SESSIONS), "--session-timeout", str(IDLE_S), "--nemo-gym", "gym")
     with serving_episodes(folder, *options) as client:
         yield client
@@ -62,20 +62,20 @@ def server(folder: Path) -> Iterator[httpx.Client]:
 class Rollout:
     """Like NeMo Gym's ``simple_agent``, it sends only the cookies of the latest response."""
 
-    def __init__(self, server: httpx.Client, problem_id: str = "a") -> None:
+    def __init__(self, server: httpx2.Client, problem_id: str = "a") -> None:
         self._server, self._cookie, self.row = server, "", {"problem_id": problem_id}
         self.seeded = self.post("seed_session", self.row)
 
-    def post(self, route: str, body: Any, **options: Any) -> httpx.Response:
+    def post(self, route: str, body: Any, **options: Any) -> httpx2.Response:
         response = self._server.post(f"/{route}", json=body, headers={"cookie": self._cookie}, **options)
         self._cookie = response.headers.get("set-cookie", "").partition(";")[0]
         return response
 
-    def verify(self) -> httpx.Response:
+    def verify(self) -> httpx2.Response:
         return self.post("verify", {**self.row, "response": {"output": []}})
 
 
-def test_a_session_gets_observations_and_one_reward(server: httpx.Client) -> None:
+def test_a_session_gets_observations_and_one_reward(server: httpx2.Client) -> None:
     row = json.loads(server.get("/rows").text.splitlines()[0])
     asked = row["responses_create_params"]
     assert (row["problem_id"], asked["input"][1]["content"][:11], asked["tools"][0]["name"]) == (
@@ -95,7 +95,7 @@ def test_a_session_gets_observations_and_one_reward(server: httpx.Client) -> Non
     assert wrong.verify().json()["reward"] == 0.0
 
 
-def test_a_tool_with_the_name_of_a_route_shows_no_reward_and_ends_nothing(server: httpx.Client) -> None:
+def test_a_tool_with_the_name_of_a_route_shows_no_reward_and_ends_nothing(server: httpx2.Client) -> None:
     rollout = Rollout(server)
     for arguments in ({}, {"command": "ls"}, {"response": "I am done."}):
         assert rollout.post("verify", arguments).text == "There is no tool 'verify'."
@@ -104,7 +104,7 @@ def test_a_tool_with_the_name_of_a_route_shows_no_reward_and_ends_nothing(server
     assert rollout.verify().json()["reward"] == 1.0
 
 
-def test_a_rollout_comes_back_with_its_millions_of_token_ids(server: httpx.Client) -> None:
+def test_a_rollout_comes_back_with_its_millions_of_token_ids(server: httpx2.Client) -> None:
     rollout = Rollout(server)
     steps = [{"prompt_token_ids": [1234] * 1000 * step, "text": f"{[0] * 300}}}"} for step in range(1, 66)]
     row = {"reward": 0.5, **rollout.row, "response": {"output": steps}}
@@ -112,14 +112,14 @@ def test_a_rollout_comes_back_with_its_millions_of_token_ids(server: httpx.Clien
     assert rollout.post("verify", {**rollout.row, "response": [[]] * 2_000_000}).status_code == 413
 
 
-def test_metrics_are_aggregated_without_masked_rollouts(server: httpx.Client) -> None:
+def test_metrics_are_aggregated_without_masked_rollouts(server: httpx2.Client) -> None:
     rollouts = [{"reward": 1.0}, {"reward": 0}, {"reward": 0.0, "mask_sample": True}, {}]
     metrics = server.post("/aggregate_metrics", json={"verify_responses": rollouts}).json()
     assert metrics["key_metrics"] == {"mean/reward": 0.5}
 
 
 def test_the_folder_for_nemo_gym_has_the_servers_address_and_rows_but_not_its_token(
-    server: httpx.Client, folder: Path
+    server: httpx2.Client, folder: Path
 ) -> None:
     texts = {path.name: path.read_text() for path in (folder / "gym").rglob("*") if path.is_file()}
     config = yaml.safe_load(texts["halo_forge.yaml"])
@@ -130,13 +130,13 @@ def test_the_folder_for_nemo_gym_has_the_servers_address_and_rows_but_not_its_to
     assert not any("secret" in text for text in texts.values())
 
 
-def test_a_failure_is_an_http_error_and_never_a_reward(server: httpx.Client) -> None:
+def test_a_failure_is_an_http_error_and_never_a_reward(server: httpx2.Client) -> None:
     broken = Rollout(server, "broken")
     assert broken.post("bash", {"command": FIX}).status_code == 503
     assert (broken.verify().status_code, "reference fails here" in broken.verify().text) == (503, True)
 
     impatient = Rollout(server)
-    with pytest.raises(httpx.ReadTimeout):
+    with pytest.raises(httpx2.ReadTimeout):
         impatient.post("bash", {"command": "sleep 1"}, timeout=0.2)
     impatient.post("bash", {"command": FIX})
     assert "the client did not wait" in impatient.verify().json()["error"]
@@ -159,7 +159,7 @@ def test_sessions_that_do_not_fit_wait_outside_the_queue_up_to_a_limit(tmp_path:
     assert all("got no turn within 4 s" in refusal for refusal in refusals)
 
 
-def test_idle_sessions_expire_and_make_room(server: httpx.Client) -> None:
+def test_idle_sessions_expire_and_make_room(server: httpx2.Client) -> None:
     idle = [Rollout(server) for _ in range(SESSIONS)]
     assert Rollout(server).seeded.status_code == 200
     end = time.monotonic() + IDLE_S + SOON_S
@@ -169,7 +169,7 @@ def test_idle_sessions_expire_and_make_room(server: httpx.Client) -> None:
     assert idle[0].verify().status_code == 410
 
 
-def test_wrong_requests_are_refused(server: httpx.Client) -> None:
+def test_wrong_requests_are_refused(server: httpx2.Client) -> None:
     assert server.get("/rows", auth=("any", "wrong")).status_code == 401
     for route in ("/seed_session", "/bash", "/verify"):
         assert server.post(route, json={"problem_id": "a"}, auth=("any", "wrong")).status_code == 401

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import jsonschema
 import pytest
 
@@ -355,8 +355,8 @@ def kill_when(process: subprocess.Popen[str], has_happened: Callable[[], bool]) 
 
 def test_an_environment_is_built_once_despite_kills_and_a_second_run(halo: CommandLine, machine: Machine) -> None:
     try:
-        httpx.head("https://conda.anaconda.org/conda-forge/noarch/repodata.json", timeout=10)
-    except httpx.HTTPError:
+        httpx2.head("https://conda.anaconda.org/conda-forge/noarch/repodata.json", timeout=10)
+    except httpx2.HTTPError:
         pytest.skip("conda-forge can't be reached")
     shapes, cache = machine.shapes, halo.directory / "cache/halo-forge/swe-bench"
     env = {**machine.env, "XDG_CACHE_HOME": str(halo.directory / "cache")}

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from e2e.agents.test_swe_bench import SCORE, verdicts
@@ -74,8 +74,8 @@ class Area(unittest.TestCase):
 def top(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The directory of the clones and the cache."""
     try:
-        httpx.head("https://conda.anaconda.org/conda-forge/noarch/repodata.json", timeout=10)
-    except httpx.HTTPError:
+        httpx2.head("https://conda.anaconda.org/conda-forge/noarch/repodata.json", timeout=10)
+    except httpx2.HTTPError:
         pytest.skip("conda-forge can't be reached")
     return tmp_path_factory.mktemp("builds")
 

@@ -14,7 +14,7 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 import psutil
 import pytest
 
@@ -237,7 +237,7 @@ def judge_server(*options: str, env: Mapping[str, str] | None = None) -> Iterato
 
 def answered_requests(address: str) -> int:
     """How many requests for verdicts a server has answered."""
-    metrics = httpx.get(f"{address}/metrics", timeout=None, trust_env=False).text
+    metrics = httpx2.get(f"{address}/metrics", timeout=None, trust_env=False).text
     return sum(map(int, re.findall(r'requests_total\{path="/verdicts",status="200"\} (\d+)', metrics)))
 
 
@@ -246,7 +246,7 @@ def test_servers_judge_like_this_machine(halo: CommandLine) -> None:
     assert halo(*SCORE, "local.json").status == 0
     with judge_server() as (first, _), judge_server("--workers", "1") as (second, dying):
         # Its judge starts at the first answer, and the other server could do all the work meanwhile.
-        httpx.post(f"{second}/judge", json={"answer": "1", "tests": "assert 1"}, timeout=None, trust_env=False)
+        httpx2.post(f"{second}/judge", json={"answer": "1", "tests": "assert 1"}, timeout=None, trust_env=False)
         run = halo.start(*SCORE, "spread.json", "--cluster", f"{first},{second}")
         # Two requests are under way at a time, so after the third the run has received an answer.
         while run.poll() is None and answered_requests(second) < 3:

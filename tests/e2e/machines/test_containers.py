@@ -31,13 +31,13 @@ echo '{json.dumps({"task_id": "add", "solution": RIGHT})}' >samples.jsonl
 echo '{json.dumps({"task_id": "add", "solution": WRONG})}' >>samples.jsonl
 """
 JUDGE_AND_SERVE = f"""
-import subprocess, sys, httpx, halo_forge
+import subprocess, sys, httpx2, halo_forge
 with halo_forge.Judge(workers=1) as judge:
     print(*(verdict.score for verdict in judge.batch([{RIGHT!r}, {WRONG!r}], [{PROBLEM!r}] * 2)))
 with subprocess.Popen([{str(HALO_FORGE)!r}, "serve", "--port", "8080"], stderr=subprocess.PIPE, text=True) as server:
     next(line for line in server.stderr if "listening" in line)
     program = {{"language": "python", "code": "print(6 * 7)"}}
-    answer = httpx.post("http://127.0.0.1:8080/run_code", json=program, timeout=300, trust_env=False)
+    answer = httpx2.post("http://127.0.0.1:8080/run_code", json=program, timeout=300, trust_env=False)
     print(answer.json()["run_result"]["stdout"], end="")
     server.terminate()
 """

@@ -17,7 +17,7 @@ from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from typing import Any
 
-import httpx
+import httpx2
 import pytest
 
 from e2e.conftest import HALO_FORGE
@@ -44,7 +44,7 @@ pytestmark = pytest.mark.usefixtures("sandbox")
 
 
 @pytest.fixture(scope="module")
-def server() -> Iterator[httpx.Client]:
+def server() -> Iterator[httpx2.Client]:
     """A client of a new server, which ends as Ctrl-C ends it."""
     command = [
         HALO_FORGE,
@@ -65,7 +65,7 @@ def server() -> Iterator[httpx.Client]:
             url = re.search(r"http://127\.0\.0\.1:\d+", line)
             assert url is not None, line
             # The same as http://any:secret@127.0.0.1, which trainers' clients take.
-            with httpx.Client(base_url=url[0], auth=("any", TOKEN), timeout=LONG_S, trust_env=False) as client:
+            with httpx2.Client(base_url=url[0], auth=("any", TOKEN), timeout=LONG_S, trust_env=False) as client:
                 yield client
         finally:
             process.send_signal(signal.SIGINT)
@@ -73,7 +73,7 @@ def server() -> Iterator[httpx.Client]:
             assert "Traceback" not in process.stderr.read()
 
 
-def run_code(server: httpx.Client, code: str, stdin: str | None = None, **more: Any) -> dict[str, Any]:
+def run_code(server: httpx2.Client, code: str, stdin: str | None = None, **more: Any) -> dict[str, Any]:
     """What the server says to the request that verl's `call_sandbox_api` sends."""
     asked = {
         "compile_timeout": 10, "run_timeout": 10, "code": code, "stdin": stdin, "memory_limit_MB": 1024,
@@ -87,7 +87,7 @@ def run_code(server: httpx.Client, code: str, stdin: str | None = None, **more: 
 
 
 @pytest.mark.smoke
-def test_a_program_gets_its_input_and_returns_its_output(server: httpx.Client) -> None:
+def test_a_program_gets_its_input_and_returns_its_output(server: httpx2.Client) -> None:
     answer = run_code(server, "import sys; print(input()); print('oh', file=sys.stderr)", "é\n")
     result = answer["run_result"]
     assert (answer["status"], answer["compile_result"]) == ("Success", None)
@@ -105,7 +105,7 @@ def test_a_program_gets_its_input_and_returns_its_output(server: httpx.Client) -
     ],
 )
 def test_a_program_that_fails_is_the_programs_failure(
-    server: httpx.Client, code: str, status: str, return_code: int | None, stderr: str
+    server: httpx2.Client, code: str, status: str, return_code: int | None, stderr: str
 ) -> None:
     answer = run_code(server, code, run_timeout=10 if status == "Finished" else 0.3)
     result = answer["run_result"]
@@ -113,20 +113,20 @@ def test_a_program_that_fails_is_the_programs_failure(
     assert stderr in result["stderr"]
 
 
-def test_threads_and_long_output_fit_into_the_memory_that_verl_allows(server: httpx.Client) -> None:
+def test_threads_and_long_output_fit_into_the_memory_that_verl_allows(server: httpx2.Client) -> None:
     code = "import threading; thread = threading.Thread(target=print, args=['a' * 3_000_000]); thread.start()"
     answer = run_code(server, code)
     assert (answer["status"], answer["run_result"]["stdout"]) == ("Success", "a" * 3_000_000 + "\n")
 
 
-def test_what_cannot_be_run_here_is_no_failure_of_the_program(server: httpx.Client) -> None:
+def test_what_cannot_be_run_here_is_no_failure_of_the_program(server: httpx2.Client) -> None:
     answer = run_code(server, "1", language="racket")
     assert (answer["status"], answer["run_result"]) == ("SandboxError", None)
     assert "no language 'racket'" in answer["message"]
 
 
 @pytest.mark.slow
-def test_a_source_with_several_inputs_is_compiled_once(server: httpx.Client) -> None:
+def test_a_source_with_several_inputs_is_compiled_once(server: httpx2.Client) -> None:
     with ThreadPoolExecutor() as pool:
         answers = list(pool.map(lambda stdin: run_code(server, DOUBLE, stdin, language="cpp"), "1234"))
     assert [answer["run_result"]["stdout"] for answer in answers] == ["2", "4", "6", "8"]
@@ -134,14 +134,14 @@ def test_a_source_with_several_inputs_is_compiled_once(server: httpx.Client) -> 
     assert len({answer["compile_result"]["execution_time"] for answer in answers}) == 1
 
 
-def test_a_source_that_does_not_compile_is_not_run(server: httpx.Client) -> None:
+def test_a_source_that_does_not_compile_is_not_run(server: httpx2.Client) -> None:
     answer = run_code(server, "a = b", language="cpp")
     assert (answer["status"], answer["run_result"]) == ("Failed", None)
     assert answer["compile_result"]["return_code"] == 1
     assert "does not name a type" in answer["compile_result"]["stderr"]
 
 
-def test_a_compiler_has_a_time_limit_too(server: httpx.Client) -> None:
+def test_a_compiler_has_a_time_limit_too(server: httpx2.Client) -> None:
     answer = run_code(
         server, '#include <regex>\nint main() { std::regex r("a"); }', language="cpp", compile_timeout=0.1
     )
@@ -149,7 +149,7 @@ def test_a_compiler_has_a_time_limit_too(server: httpx.Client) -> None:
     assert answer["compile_result"]["status"] == "TimeLimitExceeded"
 
 
-def test_files_go_in_and_come_out(server: httpx.Client) -> None:
+def test_files_go_in_and_come_out(server: httpx2.Client) -> None:
     files = {"helper.py": base64.b64encode(b"text = 'abc'").decode()}
     code = "import helper; open('out.txt', 'w').write(helper.text)"
     answer = run_code(server, code, files=files, fetch_files=["out.txt", "missing.txt"])
@@ -158,7 +158,7 @@ def test_files_go_in_and_come_out(server: httpx.Client) -> None:
 
 
 @pytest.mark.slow
-def test_verdicts_are_whole(server: httpx.Client) -> None:
+def test_verdicts_are_whole(server: httpx2.Client) -> None:
     verdict = server.post("/judge", json={"answer": ANSWER, "tests": f"{RIGHT}\n{WRONG}"}).json()
     assert (verdict["outcome"], verdict["passed"], verdict["score"]) == ("wrong_answer", False, 0.0)
     assert (verdict["partial_score"], verdict["tests_passed"], verdict["tests_total"]) == (0.5, 1, 2)
@@ -166,19 +166,19 @@ def test_verdicts_are_whole(server: httpx.Client) -> None:
     assert (none["outcome"], none["passed"], none["score"]) == ("judge_error", None, None)
 
 
-def test_trainers_get_rewards(server: httpx.Client) -> None:
+def test_trainers_get_rewards(server: httpx2.Client) -> None:
     openrlhf = {"query": [f"<s>Add!{ANSWER}</s>"] * 2, "prompts": ["Add!"] * 2, "labels": [RIGHT, {"tests": WRONG}]}
     assert server.post("/get_reward", json=openrlhf).json()["rewards"] == [1.0, 0.0]
     slime = {"prompt": "Add!", "response": ANSWER, "label": f'{{"tests": "{RIGHT}"}}'}
     assert server.post("/get_reward", json=slime).json() == 1.0
 
 
-def test_the_server_may_allow_tests_in_the_answers_process(server: httpx.Client) -> None:
+def test_the_server_may_allow_tests_in_the_answers_process(server: httpx2.Client) -> None:
     request = {"response": ANSWER, "label": {"tests": RIGHT, "in_process": True}}
     assert server.post("/get_reward", json=request).json() == 1.0
 
 
-def test_an_answer_that_can_get_no_verdict_does_not_fail_its_batch(server: httpx.Client) -> None:
+def test_an_answer_that_can_get_no_verdict_does_not_fail_its_batch(server: httpx2.Client) -> None:
     batch = {"query": [ANSWER, ANSWER], "prompts": ["", ""], "labels": [RIGHT, NO_VERDICT]}
     assert server.post("/get_reward", json=batch).json()["rewards"] == [1.0, 0.0]
 
@@ -186,9 +186,9 @@ def test_an_answer_that_can_get_no_verdict_does_not_fail_its_batch(server: httpx
 def test_the_reward_without_a_verdict_can_be_chosen_but_a_broken_judge_gives_none(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async def reward(no_verdict: float | None) -> httpx.Response:
-        transport = httpx.ASGITransport(app.JudgeServer(judge, programs, 1, 9, no_verdict=no_verdict).app())
-        async with httpx.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
+    async def reward(no_verdict: float | None) -> httpx2.Response:
+        transport = httpx2.ASGITransport(app.JudgeServer(judge, programs, 1, 9, no_verdict=no_verdict).app())
+        async with httpx2.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
             return await client.post("/get_reward", json={"response": ANSWER, "label": NO_VERDICT})
 
     async def broken(_: Judge, answers: list[str], problems: object) -> list[Verdict]:
@@ -219,7 +219,7 @@ def test_the_reward_without_a_verdict_can_be_chosen_but_a_broken_judge_gives_non
         ("/tools", {"languages": ["klingon"]}, "languages.0: Input should be"),
     ],
 )
-def test_a_wrong_request_is_told_what_is_wrong(server: httpx.Client, path: str, body: Any, says: str) -> None:
+def test_a_wrong_request_is_told_what_is_wrong(server: httpx2.Client, path: str, body: Any, says: str) -> None:
     response = server.post(path, json=body)
     assert response.status_code == 422
     assert says in response.json()["error"]
@@ -249,25 +249,25 @@ def with_one_mistake(value: Any) -> Iterator[Any]:
         ("/tools", {"languages": ["python"]}),
     ],
 )
-def test_no_mistake_in_a_request_is_an_internal_error(server: httpx.Client, path: str, body: Any) -> None:
+def test_no_mistake_in_a_request_is_an_internal_error(server: httpx2.Client, path: str, body: Any) -> None:
     for wrong in with_one_mistake(body):
         assert server.post(path, content=json.dumps(wrong)).status_code != 500, wrong
 
 
-def test_an_answer_with_half_a_surrogate_pair_is_judged(server: httpx.Client) -> None:
+def test_an_answer_with_half_a_surrogate_pair_is_judged(server: httpx2.Client) -> None:
     answer = f"\ud83d {ANSWER}"
     assert server.post("/get_reward", content=json.dumps({"response": answer, "label": RIGHT})).json() == 1.0
     asked = {"problem": PROBLEM, "answers": [{"text": answer, "form": "solution"}]}
     assert server.post("/verdicts", content=json.dumps(asked)).json()["verdicts"][0]["outcome"] == "accepted"
 
 
-def test_metrics_count_what_became_of_requests(server: httpx.Client) -> None:
+def test_metrics_count_what_became_of_requests(server: httpx2.Client) -> None:
     run_code(server, "1")
     metrics = server.get("/metrics").text
     assert re.search(r'^halo_forge_results_total\{path="/run_code",result="Success"\} [1-9]', metrics, re.M)
 
 
-def test_a_full_server_says_so_and_clients_that_leave_make_room(server: httpx.Client) -> None:
+def test_a_full_server_says_so_and_clients_that_leave_make_room(server: httpx2.Client) -> None:
     forever = {"code": "import time; time.sleep(9999)", "language": "python", "run_timeout": 3600}
     with ExitStack() as leaving:
         for _ in range(WORKERS + QUEUE):
@@ -280,12 +280,12 @@ def test_a_full_server_says_so_and_clients_that_leave_make_room(server: httpx.Cl
     assert run_code(server, "print(1)")["run_result"]["stdout"] == "1\n"  # the workers are free
 
 
-def test_a_request_without_the_token_is_refused(server: httpx.Client) -> None:
+def test_a_request_without_the_token_is_refused(server: httpx2.Client) -> None:
     for auth in (None, ("any", "guess")):
-        assert httpx.post(server.base_url.join("/judge"), json={"answer": ""}, auth=auth).status_code == 401
+        assert httpx2.post(server.base_url.join("/judge"), json={"answer": ""}, auth=auth).status_code == 401
 
 
-def _wait_for_open(client: httpx.Client, number: int) -> None:
+def _wait_for_open(client: httpx2.Client, number: int) -> None:
     while client.get("/health").json()["open_requests"] != number:
         time.sleep(0.02)
 
@@ -295,8 +295,8 @@ def test_what_is_late_is_answered_before_the_client_gives_up(monkeypatch: pytest
     programs, judge = ProgramRunner(JudgeConfig(), 1), Judge(1)
 
     async def status() -> int:
-        transport = httpx.ASGITransport(app.JudgeServer(judge, programs, workers=1, queue=0).app())
-        async with httpx.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
+        transport = httpx2.ASGITransport(app.JudgeServer(judge, programs, workers=1, queue=0).app())
+        async with httpx2.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
             request = {"code": "import time; time.sleep(9)", "language": "python"}
             return (await client.post("/run_code", json=request)).status_code
 
@@ -307,7 +307,7 @@ def test_what_is_late_is_answered_before_the_client_gives_up(monkeypatch: pytest
         judge.close()
 
 
-def test_a_request_with_too_many_values_is_refused(server: httpx.Client) -> None:
+def test_a_request_with_too_many_values_is_refused(server: httpx2.Client) -> None:
     response = server.post("/judge", content=b'{"answer": [' + b"0," * app.MAX_VALUES + b"0]}")
     assert (response.status_code, "JSON values" in response.json()["error"]) == (413, True)
 
@@ -325,8 +325,8 @@ def test_the_open_requests_share_a_limit(monkeypatch: pytest.MonkeyPatch) -> Non
             has_sent.set()
             await may_end.wait()
 
-        transport = httpx.ASGITransport(app.JudgeServer(judge, programs, workers=1, queue=9).app())
-        async with httpx.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
+        transport = httpx2.ASGITransport(app.JudgeServer(judge, programs, workers=1, queue=9).app())
+        async with httpx2.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
             first = asyncio.create_task(client.post("/judge", content=slowly()))
             await has_sent.wait()
             second = await client.post("/judge", content=body)
@@ -354,14 +354,14 @@ def test_responses_are_sent_without_delay() -> None:
             assert connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
 
 
-def test_a_port_in_use_is_named(server: httpx.Client) -> None:
+def test_a_port_in_use_is_named(server: httpx2.Client) -> None:
     port = server.base_url.port
     assert port is not None
     with pytest.raises(UserError, match=f"Address already in use .*{port}.*; choose another --port"):
         run_server(ServeOptions(port=port))
 
 
-def test_feedback_for_a_next_try_is_given_on_request(server: httpx.Client) -> None:
+def test_feedback_for_a_next_try_is_given_on_request(server: httpx2.Client) -> None:
     asked = {"answer": "def f(x): return x[9]", "tests": "assert f('zebra') == 1"}
     assert "feedback" not in server.post("/judge", json=asked).json()
     told = server.post("/judge", json={**asked, "feedback": "errors"}).json()["feedback"]

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 pytest.importorskip("peft", reason="exporting a model needs peft")
@@ -255,8 +255,8 @@ def ollama(tmp_path: Path) -> Iterator[dict[str, str]]:
     with Child(["ollama", "serve"], env=environment):
         deadline = time.monotonic() + LONG_S
         while time.monotonic() < deadline:
-            with suppress(httpx.HTTPError):
-                httpx.get(address, trust_env=False)
+            with suppress(httpx2.HTTPError):
+                httpx2.get(address, trust_env=False)
                 break
             time.sleep(0.1)
         yield environment
@@ -270,7 +270,7 @@ def test_ollama_renders_the_trained_prompts(made: ModelExport, model: Path, olla
     tokenizer = load_tokenizer(model, SamplingSettings())
     for _, prompt in accepted_conversations(tokenizer):
         body = {"model": "small", "messages": prompt.message_dicts(), "stream": False, "_debug_render_only": True}
-        answer = httpx.post(f"{ollama['OLLAMA_HOST']}/api/chat", json=body, timeout=LONG_S, trust_env=False).json()
+        answer = httpx2.post(f"{ollama['OLLAMA_HOST']}/api/chat", json=body, timeout=LONG_S, trust_env=False).json()
         assert answer["_debug_info"]["rendered_template"] == tokenizer.render(prompt)
 
 

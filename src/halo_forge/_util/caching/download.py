@@ -25,11 +25,11 @@ class DownloadError(UserError):
 
 def download(url: str, *, only_https: bool = False) -> bytes:
     """The content at a URL. Variables such as ``HTTPS_PROXY`` apply, and `only_https` covers redirects too."""
-    import httpx  # slow to import, and most runs download nothing
+    import httpx2  # slow to import, and most runs download nothing
 
     from halo_forge._util.network import proxy_for, tls_context
 
-    def require_https(request: httpx.Request) -> None:
+    def require_https(request: httpx2.Request) -> None:
         if only_https and request.url.scheme != "https":
             raise DownloadError(f"{request.url.host} would be reached without HTTPS")
 
@@ -37,7 +37,7 @@ def download(url: str, *, only_https: bool = False) -> bytes:
     content = bytearray()
     try:
         proxy = proxy_for(url)
-        client = httpx.Client(
+        client = httpx2.Client(
             follow_redirects=True,
             timeout=_TIMEOUT_S,
             event_hooks={"request": [require_https]},
@@ -52,7 +52,7 @@ def download(url: str, *, only_https: bool = False) -> bytes:
                 content += chunk
                 if len(content) > _MAX_MB * 1024**2:
                     raise DownloadError(f"{host} sends more than {_MAX_MB} MB")
-    except (httpx.HTTPError, httpx.InvalidURL) as error:
+    except (httpx2.HTTPError, httpx2.InvalidURL) as error:
         raise DownloadError(f"{host} can't be reached ({first_line(error)})") from error
     return bytes(content)
 

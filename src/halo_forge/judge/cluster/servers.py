@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-import httpx
+import httpx2
 
 from halo_forge._util.processes.closing import on_failure
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line, option_of
@@ -69,11 +69,11 @@ class ServerJudge:
         self._address = address
         self._cluster = cluster
         token = os.environ.get("HALO_FORGE_TOKEN")
-        self._client = httpx.Client(
+        self._client = httpx2.Client(
             base_url=address,
             headers={"Authorization": f"Bearer {token}"} if token else {},
-            timeout=httpx.Timeout(None, connect=_CONNECT_TIMEOUT_S),  # a batch may have many slow programs
-            transport=httpx.HTTPTransport(socket_options=_KEEP_ALIVE),
+            timeout=httpx2.Timeout(None, connect=_CONNECT_TIMEOUT_S),  # a batch may have many slow programs
+            transport=httpx2.HTTPTransport(socket_options=_KEEP_ALIVE),
         )
 
     def open(self) -> str:
@@ -112,7 +112,7 @@ class ServerJudge:
         """Never true: a restarted server may have another version, so it must be closed and reopened."""
         try:
             self._client.get("/health")
-        except httpx.HTTPError:
+        except httpx2.HTTPError:
             return None
         return False
 
@@ -120,16 +120,16 @@ class ServerJudge:
         self._client.close()
         self._cluster.unused_addresses.add(self._address)
 
-    def _post(self, path: str, body: JSONObject) -> httpx.Response:
+    def _post(self, path: str, body: JSONObject) -> httpx2.Response:
         """Post `body`. Raises `JudgeLost` or `CpusBusy` if the server cannot judge now."""
         content = json.dumps(body).encode()  # escapes non-ASCII text, because answers may contain lone surrogates
         try:
             response = self._client.post(path, content=content)
-        except httpx.HTTPError as error:
+        except httpx2.HTTPError as error:
             raise JudgeLost(first_line(error)) from error
-        if response.status_code == httpx.codes.SERVICE_UNAVAILABLE:
+        if response.status_code == httpx2.codes.SERVICE_UNAVAILABLE:
             raise CpusBusy
-        if response.is_server_error and response.status_code != httpx.codes.NOT_IMPLEMENTED:  # 501: it lacks a tool
+        if response.is_server_error and response.status_code != httpx2.codes.NOT_IMPLEMENTED:  # 501: it lacks a tool
             raise JudgeLost(f"HTTP {response.status_code}")
         return response
 

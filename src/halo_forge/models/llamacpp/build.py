@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import httpx
+import httpx2
 
 from halo_forge.errors import EngineError, TemplateRefused, first_line
 from halo_forge.models.base import Placement
@@ -87,12 +87,12 @@ class RunningModel(ABC):
     def __init__(self, address: str, key: str, snapshots: TemporaryDirectory[str] | None = None) -> None:
         self.address = address
         self.snapshots = snapshots
-        self._client = httpx.Client(
+        self._client = httpx2.Client(
             base_url=address,
             # llama.cpp closes a connection after a stream, at which moment another thread may be reusing it.
             headers={"Authorization": f"Bearer {key}", "Connection": "close"},
             timeout=_REQUEST_TIMEOUT_S,
-            limits=httpx.Limits(max_keepalive_connections=0),  # an idle connection delays the server's end by seconds
+            limits=httpx2.Limits(max_keepalive_connections=0),  # an idle connection delays the server's end by seconds
             trust_env=False,
         )
 
@@ -142,14 +142,14 @@ class RunningModel(ABC):
         if self.snapshots is not None:
             self.snapshots.cleanup()
 
-    def post(self, route: str, body: JSONObject, timeout_s: float | None = _REQUEST_TIMEOUT_S) -> httpx.Response:
+    def post(self, route: str, body: JSONObject, timeout_s: float | None = _REQUEST_TIMEOUT_S) -> httpx2.Response:
         """Send a POST request that generates no stream, such as one for tokenizing, and return the response."""
         try:
             return self._client.post(route, json=body, timeout=timeout_s)
-        except httpx.HTTPError as error:
+        except httpx2.HTTPError as error:
             raise EngineError(f"llama.cpp does not answer at {route}: {self.failure_reason(error)}") from error
 
-    def failure_reason(self, error: httpx.HTTPError) -> str:
+    def failure_reason(self, error: httpx2.HTTPError) -> str:
         """Explain in one line why a request to the server got no response."""
         return first_line(error)
 

@@ -28,7 +28,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-import httpx
+import httpx2
 
 from halo_forge._util.processes.child import Child
 from halo_forge._util.processes.closing import on_failure
@@ -157,7 +157,7 @@ class _StartedModel(RunningModel):
         """
         started = time.monotonic()
         while self.process.poll() is None:
-            with suppress(httpx.HTTPError):
+            with suppress(httpx2.HTTPError):
                 if self._alias in self._client.get("/v1/models").text and self._client.get("/health").is_success:
                     self._waiting_threads.clear()
                     return True
@@ -186,12 +186,12 @@ class _StartedModel(RunningModel):
                     *lines, rest = (rest + chunk).split(b"\n")
                     if any(receive(json.loads(line[5:])) for line in lines if line.startswith(b"data: {")):
                         return
-        except httpx.HTTPError as error:
+        except httpx2.HTTPError as error:
             raise EngineError(self.failure_reason(error)) from error
         finally:
             self._waiting_threads.discard(threading.get_ident())
 
-    def failure_reason(self, error: httpx.HTTPError) -> str:
+    def failure_reason(self, error: httpx2.HTTPError) -> str:
         with suppress(subprocess.TimeoutExpired):
             self.process.wait(_EXIT_WAIT_S)
         return super().failure_reason(error) if self.process.poll() is None else self.exit_reason()
