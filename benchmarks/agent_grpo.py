@@ -15,7 +15,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 from machine import measured_on
 
 import halo_forge as hf
-from support.tiny_agent import PROBLEMS, taught_model, trained_rewards
+from support.episodes.tiny_agent import PROBLEMS, taught_model, trained_rewards
 
 SHOWN_STEPS = 5
 

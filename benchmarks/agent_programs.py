@@ -28,9 +28,9 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 import halo_forge as hf
 from e2e.agents.test_agent_program import FILE, PROGRAM
-from support.agents import FIX, is_probe, project, scripted
-from support.programs import SUBMIT, in_order, reply, shell
-from support.serving import Act, Body, error, serving
+from support.episodes.agents import FIX, is_probe, project, scripted
+from support.episodes.programs import SUBMIT, in_order, reply, shell
+from support.servers.serving import Act, Body, error, serving
 
 REWRITE = "echo 'def twice(n): return 2 * n' > twice.py"  # Qwen Code refuses `sed -i` on a file that it has not read
 CLIENT = """

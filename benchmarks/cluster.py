@@ -31,7 +31,7 @@ from scale import Place
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 from halo_forge.problems import load_problems
-from support.ray_cluster import ADDRESS, RayCluster, ray_cluster
+from support.system.ray_cluster import ADDRESS, RayCluster, ray_cluster
 
 LOOK_S = 0.05
 

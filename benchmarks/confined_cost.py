@@ -36,8 +36,8 @@ from halo_forge.problems import load_problems
 from halo_forge.tasks.swe_bench import checkout
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier, Prepared
 from halo_forge.verifiers.config import JudgeConfig
-from support.agents import FIX, project, scripted
-from support.serving import serving
+from support.episodes.agents import FIX, project, scripted
+from support.servers.serving import serving
 
 SANDBOXES = ("strict", "confined")
 COMMANDS = ("ls", "cat twice.py", FIX)

@@ -19,7 +19,7 @@ from scipy.stats import ttest_rel
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 from halo_forge.comparison.interim import Conclusion, Question
-from support.deciding import drawn, last_look
+from support.results.deciding import drawn, last_look
 
 SAMPLES = 20
 

@@ -36,8 +36,8 @@ from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.engine import sampler_fields
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
-from support import small_gguf
-from support.small_gguf import WIDTH
+from support.models import small_gguf
+from support.models.small_gguf import WIDTH
 from support.weights import weights
 
 ROUNDS = 3

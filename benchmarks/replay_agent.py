@@ -31,10 +31,10 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 
 import halo_forge as hf
-from support.agents import is_probe, said, scripted, step_number, too_long
-from support.programs import in_order, reply, shell
-from support.ray_cluster import ADDRESS, kill, ray_cluster
-from support.serving import Act, Body, serving
+from support.episodes.agents import is_probe, said, scripted, step_number, too_long
+from support.episodes.programs import in_order, reply, shell
+from support.servers.serving import Act, Body, serving
+from support.system.ray_cluster import ADDRESS, kill, ray_cluster
 
 KILLED_AFTER_LINES = 200  # of the run's steps; each step has two
 EXIT_CODE = re.compile(r"<returncode>(-?\d+)</returncode>")

@@ -25,7 +25,7 @@ from halo_forge.models.registry import EngineRequest, find_model, open_engine
 from halo_forge.models.replicas.engine import Replicas
 from halo_forge.problems import load_problems
 from halo_forge.solvers.prompts import prompt_for
-from support.delayed_engine import delayed_replicas, install
+from support.models.delayed_engine import delayed_replicas, install
 
 SETTINGS = SamplingSettings(max_tokens=12)
 

@@ -33,8 +33,8 @@ from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
 from halo_forge.sandbox.bubblewrap import find_bwrap
 from halo_forge.types.events import ignore
-from support.agents import FIX, project, scripted
-from support.serving import serving
+from support.episodes.agents import FIX, project, scripted
+from support.servers.serving import serving
 
 COMMAND = "cat twice.py"
 AT_ONCE = 16

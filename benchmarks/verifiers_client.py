@@ -22,7 +22,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 import httpx2
 
 import halo_forge as hf
-from support.agents import FIX, project
+from support.episodes.agents import FIX, project
 
 TOKEN = "of-this-benchmark"
 ADD = {"id": "add", "prompt": "Write add(a, b).", "language": "python", "tests": "assert add(1, 2) == 3"}

@@ -12,8 +12,8 @@ import pytest
 from halo_forge.cli import terminal
 from halo_forge.models.base import gc_paused, limit_openmp_spinning
 from halo_forge.models.remote.services import LOCAL_SERVICES, SERVICES
-from support.fixtures_judging import judges, sandbox
-from support.fixtures_models import (
+from support.judge.fixtures_judging import judges, sandbox
+from support.models.fixtures_models import (
     llama_server,
     model_directory,
     model_path,

@@ -76,7 +76,7 @@ def _contradicts(before: str, now: str) -> bool:
 
 
 def _of_data(tests: Path) -> Iterator[tuple[str, str]]:
-    """The cases that ``tests/support/judging.py`` reads."""
+    """The cases that ``tests/support/judge/judging.py`` reads."""
     for path in (*tests.glob("golden/verdicts/*/*.toml"), *tests.glob("hostile/*/*/case.toml")):
         yield _name(path, tests), _expected(tomllib.loads(path.read_text(encoding="utf-8")))
     for path in (

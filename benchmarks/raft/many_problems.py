@@ -24,8 +24,8 @@ import psutil
 
 sys.path.insert(0, str(Path(__file__).parents[2] / "tests"))
 
-from support.serving import Act, Body, prompt_of, serving
-from support.small_models import bytes_tokenizer, small_model
+from support.models.small_models import bytes_tokenizer, small_model
+from support.servers.serving import Act, Body, prompt_of, serving
 
 OPTIONS = (
     "--cycles 1 --train-samples 1 --samples 1 --max-tokens 4 --teacher-option max-tokens=64 --prompt-style completion "

@@ -18,7 +18,7 @@ from halo_forge.models.weights.hub import fetch
 from halo_forge.training.examples.tokenized import write_examples
 from halo_forge.training.job import FIGURES, Job, TrainSettings, prepare_environment
 from halo_forge.training.machine.memory import Device, TrainingMemory, describe_base
-from support.thinkers import examples_of, losses_of_trl, thinker
+from support.models.thinkers import examples_of, losses_of_trl, thinker
 
 MIXED = [500, 800, 1500, 2500, 4000, 7000, 12_000, 20_000]
 TRAINER = ["-m", "halo_forge.training.trainer"]

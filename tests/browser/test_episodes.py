@@ -14,11 +14,11 @@ import pytest
 import halo_forge as hf
 from halo_forge.report.view import site
 from halo_forge.runs.session.inputs import read_ids
-from support.agents import FIX, project
-from support.browsing import Watched
+from support.episodes.agents import FIX, project
 from support.patience import SOON_S
-from support.reporting import HOSTILE
-from support.viewing import viewing
+from support.results.browsing import Watched
+from support.results.reporting import HOSTILE
+from support.results.viewing import viewing
 
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect

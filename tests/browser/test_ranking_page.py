@@ -10,8 +10,8 @@ import pytest
 
 from halo_forge.comparison import compare
 from halo_forge.report.html import evidences_of, to_html
-from support.comparing import write_result
-from support.viewing import viewing
+from support.results.comparing import write_result
+from support.results.viewing import viewing
 
 pytestmark = pytest.mark.slow
 

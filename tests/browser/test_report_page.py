@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 from html_report import make_runs
 
-from support.browsing import Watched
 from support.patience import SOON_S
-from support.raft_summaries import summary, with_sham
-from support.reporting import HOSTILE, HOSTILE_NAME, halo_forge, score_hostile
+from support.results.browsing import Watched
+from support.results.raft_summaries import summary, with_sham
+from support.results.reporting import HOSTILE, HOSTILE_NAME, halo_forge, score_hostile
 
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect

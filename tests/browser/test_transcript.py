@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 import halo_forge as hf
-from support.agents import FIX, Turn, bash, call, project, said, scripted
-from support.browsing import Watched
+from support.episodes.agents import FIX, Turn, bash, call, project, said, scripted
 from support.patience import SOON_S
-from support.reporting import HOSTILE_MARKDOWN
-from support.serving import serving
-from support.viewing import viewing
+from support.results.browsing import Watched
+from support.results.reporting import HOSTILE_MARKDOWN
+from support.results.viewing import viewing
+from support.servers.serving import serving
 
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect

@@ -15,7 +15,7 @@ import pytest
 
 from e2e.fork_server import fork_server
 from e2e.warm import FORK_VARIABLES, warm
-from support.selections import listed
+from support.plugins.selections import listed
 
 HALO_FORGE = Path(sys.executable).with_name("halo-forge")
 HANG_S = 400.0  # a command that takes longer hangs; the slowest needs a minute of CPU time, and the machine may be busy

@@ -30,10 +30,10 @@ import pytest
 from markdown_it import MarkdownIt
 
 from e2e.conftest import HALO_FORGE, Answer, CommandLine
-from support.histories import commit
-from support.local_ollama import Model, Ollama
-from support.repositories import make_shop
-from support.serving import Server
+from support.problems.histories import commit
+from support.problems.repositories import make_shop
+from support.servers.local_ollama import Model, Ollama
+from support.servers.serving import Server
 
 GUIDE = Path(__file__).parents[2] / "docs/guide"
 REFERENCE = GUIDE.with_name("reference")

@@ -19,12 +19,12 @@ import typer
 from e2e.conftest import Answer, CommandLine
 from halo_forge.cli.app import app
 from halo_forge.cli.selftest.model import random_weights, write_directory
-from support.agents import said, scripted
-from support.environments import add_pytest, make_environment
-from support.histories import counting_history
-from support.instances import FIXED, SOURCE, Shapes, prediction
-from support.serving import serving
-from support.written_paths import recorded, recording
+from support.episodes.agents import said, scripted
+from support.judge.environments import add_pytest, make_environment
+from support.problems.histories import counting_history
+from support.problems.instances import FIXED, SOURCE, Shapes, prediction
+from support.servers.serving import serving
+from support.system.written_paths import recorded, recording
 
 EARLIER = Path(__file__).parents[1] / "golden" / "earlier"
 FOREIGN = b'{"id": "mine", "prompt": "Keep this."}\n'

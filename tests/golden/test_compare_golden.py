@@ -14,7 +14,7 @@ from halo_forge.comparison.power import Power, fewest_differing, power
 from halo_forge.comparison.statistics import Counts, difference, holm, interval, sign_flip
 from halo_forge.comparison.types import Method
 from halo_forge.metrics import g_pass_at_k, mean_of, mean_pass_at_k, pass_at_k, pass_hat_k
-from support.comparing import discordant
+from support.results.comparing import discordant
 
 
 def test_thirty_against_ten() -> None:

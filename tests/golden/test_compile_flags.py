@@ -14,7 +14,7 @@ from halo_forge.sandbox.base import Sandbox
 from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
-from support.sandboxes import Box, shared
+from support.judge.sandboxes import Box, shared
 
 __all__ = ["shared"]
 

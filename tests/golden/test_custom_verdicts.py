@@ -20,7 +20,7 @@ from halo_forge.types import (
     Verdict,
 )
 from halo_forge.verifiers.registry import TOOLCHAINS
-from support.judging import Judges
+from support.judge.judging import Judges
 
 RIGHT = "```python\ndef double(x):\n    return 2 * x\n```"
 WRONG = "```python\ndef double(x):\n    return x\n```"

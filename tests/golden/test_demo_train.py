@@ -18,7 +18,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.checks.shown_tests import shows_all_tests
 from halo_forge.training.split import overlap
 from halo_forge.types import Language, Limits, Problem, Sample, SampleForm, TestStyle, Verdict
-from support.judging import Judges
+from support.judge.judging import Judges
 
 TRAIN = load_problems("demo-train").problems
 WITH_HIDDEN_TESTS = load_problems("demo-train-v2").problems

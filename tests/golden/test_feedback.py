@@ -14,7 +14,7 @@ from halo_forge.types import Feedback, FinishReason, Language, Limits, Outcome, 
 from halo_forge.verifiers.feedback import MAX_BYTES, feedback
 from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
+from support.judge.judging import Judges
 
 SECRETS = ("zebra", "7319")
 CASES = [{"stdin": "zebra 7319\n", "expected_output": "zebra zebra\n"}] * 5

@@ -14,7 +14,7 @@ import pytest
 
 from halo_forge.types import Language, Problem
 from halo_forge.verifiers.compiled import frameworks_of
-from support.judging import Judges, JudgingCase, read_answer
+from support.judge.judging import Judges, JudgingCase, read_answer
 
 
 def _cases() -> Iterator[Any]:

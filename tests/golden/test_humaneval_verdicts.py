@@ -12,7 +12,7 @@ import pytest
 
 from halo_forge.problems import load_problems
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
-from support.judging import Judges
+from support.judge.judging import Judges
 
 PROBLEMS = load_problems("humaneval").problems
 ALWAYS_EQUAL = """

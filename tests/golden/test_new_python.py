@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from halo_forge.types import Language
-from support.judging import Judges, read_answer
+from support.judge.judging import Judges, read_answer
 
 ANSWERS = tomllib.loads((Path(__file__).parent / "releases/python.toml").read_text(encoding="utf-8"))["answers"]
 

@@ -10,7 +10,7 @@ import pytest
 from halo_forge._util.speedups import speedups_enabled
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.types import Case, Language, Outcome, Problem, Sample, SampleForm
-from support.precompiled import Side, sides
+from support.judge.precompiled import Side, sides
 
 pytestmark = pytest.mark.skipif(not speedups_enabled(), reason="precompiled headers are switched off")
 

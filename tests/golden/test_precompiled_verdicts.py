@@ -10,8 +10,8 @@ from halo_forge._util.speedups import speedups_enabled
 from halo_forge.answers.extract import extract_program
 from halo_forge.types import Language, Limits
 from halo_forge.verifiers.headers import leading_includes
-from support.judging import Judges, JudgingCase
-from support.precompiled import built_header
+from support.judge.judging import Judges, JudgingCase
+from support.judge.precompiled import built_header
 
 pytestmark = pytest.mark.skipif(not speedups_enabled(), reason="precompiled headers are switched off")
 

@@ -15,7 +15,7 @@ import pytest
 from test_verdicts import telling
 
 from halo_forge.types import Language, Outcome
-from support.judging import Judges, JudgingCase, read_answer, without_repetitions
+from support.judge.judging import Judges, JudgingCase, read_answer, without_repetitions
 
 PROGRAMS = Path(__file__).parent / "programs"
 FORGED = "exits"  # every language has an answer that leaves early, with exit status 0

@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console
 
 from halo_forge.report.terminal.raft import render
-from support.raft_summaries import summary
+from support.results.raft_summaries import summary
 
 FOLDER = Path(__file__).parent / "raft"
 

@@ -11,9 +11,9 @@ from halo_forge.sandbox.base import Command
 from halo_forge.types import Case, Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.compiled import CompiledVerifier
 from halo_forge.verifiers.toolchain import Toolchain
-from support.disturbing import descendant
-from support.judging import Judges
-from support.machine import require_versions
+from support.judge.judging import Judges
+from support.system.disturbing import descendant
+from support.system.machine import require_versions
 
 GO = Problem("p", "", Language.GO, cases=(Case("", "1"),))
 JAVA = Problem("p", "", Language.JAVA, cases=(Case("", "1"),))

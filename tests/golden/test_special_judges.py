@@ -12,7 +12,7 @@ from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges, missing_tools
+from support.judge.judging import Judges, missing_tools
 
 # Any two different positive numbers whose sum is the input are right.
 CASES = [{"stdin": "5\n", "expected_output": "1 4\n"}, {"stdin": "8\n", "expected_output": "1 7\n"}]

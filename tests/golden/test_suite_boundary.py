@@ -9,7 +9,7 @@ import pytest
 from halo_forge.types import Case, Framework, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.python.suites import framework_of
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
+from support.judge.judging import Judges
 
 FAILURES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR)
 NOTHING = "def f(*args, **kwargs):\n    pass\n"

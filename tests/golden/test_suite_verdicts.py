@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.verifiers.python.processes import runs_in_process
-from support.judging import Judges, JudgingCase, read_suite
+from support.judge.judging import Judges, JudgingCase, read_suite
 
 CASES = [read_suite(path) for path in sorted((Path(__file__).parent / "suites").glob("*.py"))]
 ONLY_IN_ONE_PROCESS = {

@@ -10,7 +10,7 @@ from halo_forge.problems import load_problems
 from halo_forge.results.caveats.missing_libraries import missing_library
 from halo_forge.types import Case, Language, LimitOverrides, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
+from support.judge.judging import Judges
 
 CPP20 = "template <class T> concept Any = true;\nint main() {}\n"
 NARROWING = "int main() { signed char bytes[] = {0xFF}; }\n"

@@ -18,7 +18,7 @@ import pytest
 
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.languages.rust import CARGO
-from support.judging import Judges, JudgingCase, read_case, without_repetitions
+from support.judge.judging import Judges, JudgingCase, read_case, without_repetitions
 
 VERDICTS = Path(__file__).parent / "verdicts"
 CASES = [

@@ -25,9 +25,9 @@ from halo_forge._util.caching import cache
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.types import Language, Limits, Outcome
-from support.judging import Judges, JudgingCase, missing_tools, read_case, without_repetitions
+from support.judge.judging import Judges, JudgingCase, missing_tools, read_case, without_repetitions
+from support.judge.sandboxes import is_zygote
 from support.patience import SOON_S
-from support.sandboxes import is_zygote
 
 CASES = [
     read_case(path, Language(folder.name))

@@ -20,7 +20,7 @@ from halo_forge.sandbox import proc
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.registry import TOOLCHAINS
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
+from support.judge.judging import Judges
 from support.patience import LONG_S
 
 KILLED = [

@@ -13,7 +13,7 @@ from halo_forge.comparison.build import build_comparison, paired
 from halo_forge.comparison.statistics import difference
 from halo_forge.report.content.comparison_text import sentence
 from halo_forge.results.schema import Result
-from support.comparing import RUN, differing_by, grouped_in_twos, result
+from support.results.comparing import RUN, differing_by, grouped_in_twos, result
 
 
 def random_results(rng: np.random.Generator, models: int) -> tuple[list[Result], int]:

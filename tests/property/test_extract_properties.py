@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from halo_forge.answers.extract import extract_code
-from support.fuzzing import check_extraction
-from support.strategies import answers, answers_with_reasoning, entry_points, languages
+from support.problems.fuzzing import check_extraction
+from support.problems.strategies import answers, answers_with_reasoning, entry_points, languages
 
 PROGRAMS: dict[str, tuple[str, str]] = {
     "cpp-raw-string": (

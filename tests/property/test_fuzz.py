@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from support.fuzzing import TARGETS, Findings, attempt, describe, fuzz
+from support.problems.fuzzing import TARGETS, Findings, attempt, describe, fuzz
 
 
 @pytest.mark.parametrize(("name", "examples"), [("data show", 100), ("benchmark score", 5)])

@@ -14,7 +14,7 @@ from halo_forge.report.files.comparison_formats import to_json
 from halo_forge.report.files.table_formats import to_markdown
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.terminal.comparison import render, render_leaderboard
-from support.comparing import result
+from support.results.comparing import result
 
 _NAME = r"coder-\d+"
 _SOLVED = st.tuples(st.integers(0, 30), st.sets(st.integers(0, 29), max_size=4))  # the easiest ones, with exceptions

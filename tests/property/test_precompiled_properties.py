@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.types import Case, Language, Problem
 from halo_forge.verifiers.headers import leading_includes, mentions_only
-from support.precompiled import BLOCKS, Side, built_header, sides, sources
+from support.judge.precompiled import BLOCKS, Side, built_header, sides, sources
 
 WARNINGS = ("-Wall", "-Wextra", "-O1")
 SHARE = 125  # sources in one nightly test, so that all CPUs can work on them

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
-from support.fuzzing import check_problem_file, check_sample_file, file_of, outcome
-from support.strategies import PROBLEM_FILES, SAMPLE_FILES, SURROGATES_TOO, TEXTS
+from support.problems.fuzzing import check_problem_file, check_sample_file, file_of, outcome
+from support.problems.strategies import PROBLEM_FILES, SAMPLE_FILES, SURROGATES_TOO, TEXTS
 
 
 @given(PROBLEM_FILES)

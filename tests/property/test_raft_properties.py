@@ -21,7 +21,7 @@ from halo_forge.training.examples.select import (
 )
 from halo_forge.training.split import concept, overlap, split
 from halo_forge.types import FinishReason, Outcome, Problem, Verdict
-from support.rafting import candidate, problem
+from support.results.rafting import candidate, problem
 
 ONE = st.builds(
     lambda name, index, outcome, text, cycle, finish: candidate(

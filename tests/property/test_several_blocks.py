@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from halo_forge.answers.extract import extract_program, program_digest
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
+from support.judge.judging import Judges
 
 
 class Program(NamedTuple):

@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 
 from halo_forge.rewards import code_reward, compute_score
 from halo_forge.types import JSONObject
-from support.loops import TEXT, TOOLS, ending, play_on, server_engine
-from support.running import RIGHT, WRONG, problem, read_lines, run, write_lines
-from support.serving import Body, serving
-from support.thinking_forms import Form, Thinker, Turn
+from support.episodes.loops import TEXT, TOOLS, ending, play_on, server_engine
+from support.runs.running import RIGHT, WRONG, problem, read_lines, run, write_lines
+from support.servers.serving import Body, serving
+from support.servers.thinking_forms import Form, Thinker, Turn
 
 PROSE = ["It is a plain task.", 'Hm, what\'s "ok"?\n', "I must not write `</think>` yet.\n", "Wait, # of lines", "\n\n"]
 RM_CALL = "<tool_call>\n<function=bash>\n<parameter=command>\nrm draft\n</parameter>\n</function>\n</tool_call>"

@@ -12,8 +12,8 @@ import pytest
 
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
-from support.language_tasks import TASKS
+from support.judge.judging import Judges
+from support.judge.language_tasks import TASKS
 
 FENCES = ("```{tag}\n{code}```", "```\n{code}```", "```\n{tag}\n{code}```", "~~~{tag}\n{code}~~~")
 BEFORE = ("", " ", "Here is the function:\n\n", "### Solution\n", "<think>\n```\n{other}```\nNo.\n</think>\n\n")

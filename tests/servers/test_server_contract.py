@@ -17,11 +17,11 @@ from halo_forge.problems import load_problems
 from halo_forge.results.caveats.token_limits import can_finish
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import chat_messages
-from support.installed_servers import SERVERS, Installed
 from support.patience import LONG_S
-from support.real_servers import AUTHORIZED, KEY
-from support.running import read_lines, run, write_lines
-from support.served_models import Weights, write_models
+from support.runs.running import read_lines, run, write_lines
+from support.servers.installed_servers import SERVERS, Installed
+from support.servers.real_servers import AUTHORIZED, KEY
+from support.servers.served_models import Weights, write_models
 
 INSTALLATIONS = os.environ.get("SERVERS_DIRECTORY")
 CHOSEN = (os.environ.get("SERVERS", "").split() or list(SERVERS)) if INSTALLATIONS else []

@@ -16,11 +16,11 @@ import pytest
 
 from e2e.conftest import CommandLine
 from halo_forge.cli.container import ENGINES
-from support.fixtures_models import LLAMA_KEY
-from support.limited import Limited
+from support.models.fixtures_models import LLAMA_KEY
 from support.patience import LONG_S
-from support.running import problem
-from support.serving import serving
+from support.runs.running import problem
+from support.servers.limited import Limited
+from support.servers.serving import serving
 
 ENGINE = os.environ.get("CONTAINER_ENGINE", "")
 RUN = ("benchmark", "run", "--container", "--prompts", "p.jsonl", "--output", "r.json")

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from tools.manual import environment, links
 
-from support.repositories import write_files
+from support.problems.repositories import write_files
 
 
 def test_broken_links_are_found_in_pages_and_in_messages(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from halo_forge.judge.cluster.ray_process import import_ray_nodes
 from halo_forge.models.hardware.gpu import MachineGpu, Vendor
 from halo_forge.models.hardware.gpu_advice import install_extra
 from halo_forge.runs.fields import check_trackers
-from support.machine import require_versions
+from support.system.machine import require_versions
 
 PROJECT = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 

@@ -16,11 +16,11 @@ from pathlib import Path
 
 import httpx2
 
-from support import services
-from support.limited import REFUSALS, Limited, Noisy, task
-from support.running import RIGHT, WRONG, problem, write_lines
-from support.serving import Act, Body, Server, error, serving
-from support.writer import Writer, prose
+from support.runs.running import RIGHT, WRONG, problem, write_lines
+from support.servers import services
+from support.servers.limited import REFUSALS, Limited, Noisy, task
+from support.servers.serving import Act, Body, Server, error, serving
+from support.servers.writer import Writer, prose
 
 Facts = dict[str, object]
 _HANG_S = 90

@@ -14,9 +14,8 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.solvers.program.definition import read_program, shipped_programs
-from support import container
-from support.agents import FIX, is_probe, project, too_long
-from support.programs import (
+from support.episodes.agents import FIX, is_probe, project, too_long
+from support.episodes.programs import (
     SUBMIT,
     SUMMARY,
     essence,
@@ -28,7 +27,8 @@ from support.programs import (
     tool,
     whole_file,
 )
-from support.serving import Act, Body, serving
+from support.servers.serving import Act, Body, serving
+from support.system import container
 
 pytestmark = pytest.mark.slow
 
@@ -171,7 +171,7 @@ def test_a_program_passes_the_check_with_the_rights_of_a_container(program: str)
         pytest.skip("the container has an empty /tmp, and the program is installed there")
     script = (
         "import sys; sys.path.insert(0, 'tests'); import halo_forge as hf\n"
-        "from support.agents import project; from support.serving import serving\n"
+        "from support.episodes.agents import project; from support.servers.serving import serving\n"
         "with serving() as server:\n"
         f"    hf.run(server.url, [project('a')], agent_program={program!r}, output='/tmp/r.json', dry_run=True)"
     )

@@ -17,7 +17,7 @@ from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
-from support.fixtures_models import LLAMA_KEY, llama_serving, own_llama_server
+from support.models.fixtures_models import LLAMA_KEY, llama_serving, own_llama_server
 from support.patience import LONG_S
 
 pytest.importorskip("torch", reason="engine transformers is not installed (torch)")
@@ -32,8 +32,8 @@ import transformers
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.solvers.prompts import chat_messages
-from support.fidelity import Parting, Reference, problems
-from support.small_gguf import Reader, rewritten
+from support.models.fidelity import Parting, Reference, problems
+from support.models.small_gguf import Reader, rewritten
 
 TOKENS = 40
 STYLES = (PromptStyle.CHAT, PromptStyle.COMPLETION)

@@ -21,9 +21,9 @@ from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Language, Problem, PromptStyle, Sample
-from support import real_servers
-from support.fixtures_models import own_llama_server
-from support.small_gguf import talkative_gguf
+from support.models.fixtures_models import own_llama_server
+from support.models.small_gguf import talkative_gguf
+from support.servers import real_servers
 
 pytestmark = pytest.mark.slow
 

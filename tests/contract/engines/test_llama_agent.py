@@ -18,11 +18,11 @@ from halo_forge.models.llamacpp import library
 from halo_forge.models.llamacpp.build import RunningModel, ServerPlan
 from halo_forge.models.llamacpp.engine import LlamaCppEngine
 from halo_forge.types.episode import Step
-from support.agents import project
-from support.fixtures_models import own_llama_server
-from support.programs import stored_episode
-from support.real_servers import free_port, started
-from support.small_gguf import talkative_gguf
+from support.episodes.agents import project
+from support.episodes.programs import stored_episode
+from support.models.fixtures_models import own_llama_server
+from support.models.small_gguf import talkative_gguf
+from support.servers.real_servers import free_port, started
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,7 @@ from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import EngineRequest, check_request, fallback, find_model, open_engine
-from support.fixtures_models import own_llama_server
+from support.models.fixtures_models import own_llama_server
 
 
 def request(file: Path, args: str, engine: str = "llama-server") -> EngineRequest:

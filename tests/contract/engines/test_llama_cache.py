@@ -17,7 +17,7 @@ from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Reply, Request
 from halo_forge.models.weights.gguf import file_size, read_header
 from halo_forge.types import JSONObject, SamplingOverrides
-from support.small_gguf import talkative_gguf
+from support.models.small_gguf import talkative_gguf
 
 SETTINGS = SamplingSettings(temperature=1.0, max_tokens=4096)
 ONE_THREAD = LlamaOptions(threads=1)

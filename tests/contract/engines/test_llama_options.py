@@ -17,8 +17,8 @@ from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import EngineRequest, check_request, find_model, open_engine
-from support.fixtures_models import own_llama_server
-from support.small_gguf import talkative_gguf
+from support.models.fixtures_models import own_llama_server
+from support.models.small_gguf import talkative_gguf
 
 SETTINGS = SamplingSettings(max_tokens=2)
 OPTIONS = {"context": "512", "slots": "3", "threads": "1", "gpu-layers": "0", "cache_type": "Q8_0"}

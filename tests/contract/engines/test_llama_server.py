@@ -27,7 +27,7 @@ from halo_forge.runs.resuming.reuse import run_differences
 from halo_forge.solvers.single import SingleTurn, open_sampler
 from halo_forge.store.record import RunRecord
 from halo_forge.types import Language, Problem
-from support.fixtures_models import own_llama_server
+from support.models.fixtures_models import own_llama_server
 from support.patience import LONG_S
 
 SETTINGS = SamplingSettings(max_tokens=4)

@@ -14,7 +14,7 @@ from halo_forge.models.llamacpp import LlamaCppEngine
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, Sample
-from support.small_gguf import talkative_gguf
+from support.models.small_gguf import talkative_gguf
 
 PROBLEM = Problem("p", "Write a function that reverses a string.", Language.PYTHON)
 ENDLESS = {"": dict.fromkeys("XYZ", 1 / 3)}
@@ -74,7 +74,7 @@ def test_samples_that_outgrow_their_memory_wait_and_keep_their_texts(
     model_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     from halo_forge.models.transformers import engine, slots
-    from support.families import write_family
+    from support.models.families import write_family
 
     base, settings = write_family("Qwen2.5", model_directory, tmp_path), SamplingSettings(max_tokens=120, top_k=5)
     roomy = samples_of(engine.TransformersEngine(base, settings, 50, dtype="float32"), count=4)

@@ -35,7 +35,7 @@ from halo_forge.models.openvino.export import export_graph
 from halo_forge.models.openvino.graph import Graph
 from halo_forge.models.registry import EngineRequest, ModelSource, open_engine
 from halo_forge.models.weights.directories import Checkpoint
-from support.small_models import (
+from support.models.small_models import (
     ARCHITECTURES,
     GREEDY,
     PROBLEMS,

@@ -16,11 +16,11 @@ import pytest
 from halo_forge.models.messages import Prompt
 from halo_forge.models.wire import chat, served
 from halo_forge.solvers.agent.solver import check_conversation
-from support import real_servers
-from support.asking import HASTY
-from support.loops import TOOLS, ending, play_on, server_engine
-from support.real_servers import CONTEXT, THOUGHT, RealServer
-from support.running import read_lines, run, write_problems
+from support.episodes.loops import TOOLS, ending, play_on, server_engine
+from support.runs.running import read_lines, run, write_problems
+from support.servers import real_servers
+from support.servers.asking import HASTY
+from support.servers.real_servers import CONTEXT, THOUGHT, RealServer
 
 pytestmark = pytest.mark.slow
 

@@ -30,9 +30,9 @@ from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.scripted import ScriptedSampler
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm, SamplingOverrides
-from support.fixtures_models import LLAMA_KEY, llama_serving, own_llama_server
+from support.models.fixtures_models import LLAMA_KEY, llama_serving, own_llama_server
+from support.models.scripts import ComputedScript
 from support.patience import SOON_S
-from support.scripts import ComputedScript
 
 SETTINGS = SamplingSettings(max_tokens=12, seed=3)
 LONG = replace(SETTINGS, max_tokens=1000, temperature=1.5, top_p=1.0)
@@ -57,7 +57,7 @@ def without_cache(settings: SamplingSettings) -> SamplingSettings:
 @pytest.fixture(scope="module")
 def talkative_file(model_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A GGUF file of a model whose words are known: it is for completions, of which it matters what they say."""
-    from support.small_gguf import talkative_gguf
+    from support.models.small_gguf import talkative_gguf
 
     return talkative_gguf(model_path, tmp_path_factory.mktemp("talkative") / "talkative.gguf")
 
@@ -71,7 +71,7 @@ def talkative_server(talkative_file: Path) -> Iterator[str]:
 @pytest.fixture(scope="module")
 def talkative_directory(small_directory: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The same for transformers."""
-    from support.small_models import talkative_model
+    from support.models.small_models import talkative_model
 
     place = tmp_path_factory.mktemp("talkative")
     talkative_model(small_directory, place)

@@ -15,8 +15,8 @@ import pytest
 import halo_forge as hf
 from contract.engines.test_agent_programs import program as program  # a fixture
 from halo_forge.types.episode import Ending, SideStepKind
-from support.agents import bash, project
-from support.programs import (
+from support.episodes.agents import bash, project
+from support.episodes.programs import (
     SUBMIT,
     SUMMARY,
     essence,
@@ -26,8 +26,8 @@ from support.programs import (
     tool,
     whole_file,
 )
-from support.serving import Body
-from support.strict_model import Line, calling, strict_model
+from support.servers.serving import Body
+from support.servers.strict_model import Line, calling, strict_model
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 

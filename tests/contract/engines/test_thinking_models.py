@@ -20,7 +20,7 @@ from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.registry import EngineRequest, find_model
 from halo_forge.solvers.single import open_sampler
 from halo_forge.types import FinishReason, Language, Problem, Sample, thinking
-from support.small_gguf import Shares, talkative_gguf
+from support.models.small_gguf import Shares, talkative_gguf
 
 PROBLEM = Problem("p", "Say hello.", Language.PYTHON)
 SETTINGS = SamplingSettings(temperature=0.0, max_tokens=16)
@@ -60,7 +60,7 @@ def model(request: pytest.FixtureRequest, model_path: Path, tmp_path: Path) -> M
 
 
 def _directory(small: Path, place: Path, shares: Shares, renamed: dict[str, str], template: str) -> Path:
-    from support.small_models import talkative_model
+    from support.models.small_models import talkative_model
 
     words = Path(shutil.copytree(small, place / "words"))
     for file in words.glob("tokenizer*.json"):

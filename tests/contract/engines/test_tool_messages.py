@@ -16,7 +16,7 @@ from halo_forge.models.messages import Message, Prompt, Request, Tool, ToolCall
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.remote.apis.request_format import RequestFormat, request_body
 from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
-from support.fixtures_models import own_llama_server, with_template
+from support.models.fixtures_models import own_llama_server, with_template
 
 SETTINGS = SamplingSettings(max_tokens=2)
 SCHEMA = {"type": "object", "properties": {"command": {"type": "string"}}, "required": ["command"]}

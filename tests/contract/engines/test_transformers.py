@@ -32,8 +32,8 @@ from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.load import read_tokenizer
 from halo_forge.models.transformers.slots import TorchSlots, prefill
 from halo_forge.models.weights.directories import Checkpoint
-from support.running import run
-from support.small_models import ARCHITECTURES, GREEDY, assert_follows_generate, samples_of, small_model, talker
+from support.models.small_models import ARCHITECTURES, GREEDY, assert_follows_generate, samples_of, small_model, talker
+from support.runs.running import run
 
 shallow_model = partial(small_model, num_hidden_layers=2)
 

@@ -29,7 +29,7 @@ import peft
 import transformers
 
 from halo_forge.models.vllm.engine import VllmEngine
-from support.fidelity import Reference
+from support.models.fidelity import Reference
 
 PROBLEMS = [Problem(f"p/{i}", f"Count from {i} to ten.", Language.PYTHON) for i in range(4)]
 CODE = Problem("code", "def add(a, b):\n    return", Language.CPP, prompt_is_code=True)

@@ -11,14 +11,14 @@ from pathlib import Path
 import pytest
 
 from halo_forge.sandbox.base import Tier
-from support.machine import require_sandbox
+from support.system.machine import require_sandbox
 
 TESTS = Path(__file__).parents[2]
 WORLD = """
 import contextlib, sys
 sys.path[:0] = {path!r}
-from support.sandboxes import Box
-from support.zygotes import Both
+from support.judge.sandboxes import Box
+from support.judge.zygotes import Both
 for kind in ("bubblewrap", "forked-bubblewrap", "unsafe"):
     box = Box(kind)
     with contextlib.closing(box.sandbox):

@@ -26,8 +26,8 @@ from halo_forge.sandbox.base import Tier
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.verdict import judge
-from support.disturbing import compiler_script, descendant
-from support.machine import require_sandbox
+from support.system.disturbing import compiler_script, descendant
+from support.system.machine import require_sandbox
 
 C_ANSWER = '#include <stdio.h>\nint main(void) { puts("1"); }'
 C_PROBLEM = {"language": "c", "expected_output": "1"}

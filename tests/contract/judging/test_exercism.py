@@ -16,8 +16,8 @@ from halo_forge.problems.projects.tree import read_tree
 from halo_forge.problems.sets.pinned import PinnedRepository
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
-from support.exercises import CATCH, EXERCISES, RIGHT, file_server, packed, write_exercise
-from support.judging import Judges
+from support.judge.judging import Judges
+from support.problems.exercises import CATCH, EXERCISES, RIGHT, file_server, packed, write_exercise
 
 _NEEDED = {"cpp": CATCH, "java": Path("/usr/share/maven-repo/org/assertj")}
 

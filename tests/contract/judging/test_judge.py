@@ -25,9 +25,9 @@ from halo_forge.errors import SandboxError, ToolchainError, UserError
 from halo_forge.judge import client as judging_client
 from halo_forge.sandbox import proc
 from halo_forge.types import Language, Outcome, Problem, Verdict
-from support.cgroups import limited_group
-from support.environments import make_environment
-from support.machine import require_sandbox
+from support.judge.environments import make_environment
+from support.system.cgroups import limited_group
+from support.system.machine import require_sandbox
 
 pytestmark = pytest.mark.slow  # most of them start a judge of their own
 

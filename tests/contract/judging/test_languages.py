@@ -15,8 +15,8 @@ from halo_forge.types.languages import Syntax
 from halo_forge.verifiers.names import BUILT_IN_NAMES
 from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS, VERIFIERS
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges, read_answer
-from support.language_tasks import TASKS
+from support.judge.judging import Judges, read_answer
+from support.judge.language_tasks import TASKS
 
 COMPILED = [language for language in Language if language is not Language.PYTHON]
 PARTS = {
@@ -99,5 +99,5 @@ def test_an_answer_of_each_usual_shape_gets_its_verdict(language: Language, shap
 
 
 def test_the_recipe_for_a_new_language_is_enough() -> None:
-    command = [sys.executable, "-m", "pytest", "-p", "support.new_language", "-k", "perl", __file__]
+    command = [sys.executable, "-m", "pytest", "-p", "support.judge.new_language", "-k", "perl", __file__]
     assert "10 passed" in subprocess.run(command, capture_output=True, text=True, check=False).stdout

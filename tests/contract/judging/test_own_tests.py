@@ -14,9 +14,9 @@ from halo_forge.answers.code_blocks import whole_files
 from halo_forge.problems import load_problems
 from halo_forge.types import Limits, Outcome, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
-from support.problem_files import fault
-from support.running import write_lines
+from support.judge.judging import Judges
+from support.problems.problem_files import fault
+from support.runs.running import write_lines
 
 RUST = "pub fn double(n: i32) -> i32 { RESULT }\n"
 RUST_TESTS = "\n#[cfg(test)]\nmod tests {\n    #[test]\n    fn four() { assert_eq!(super::double(4), 8); }\n}\n"

@@ -20,7 +20,7 @@ from halo_forge.types import Limits, Outcome, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.tools.interpreter import find_interpreter
 from halo_forge.verifiers.verdict import judge
-from support.environments import add_pytest, make_environment
+from support.judge.environments import add_pytest, make_environment
 
 pytestmark = pytest.mark.slow  # real runners
 

@@ -18,8 +18,8 @@ from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.types import Limits, Outcome, Sample, Verdict
 from halo_forge.verifiers.frameworks.messages import compiler_errors
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
-from support.machine import require_sandbox
+from support.judge.judging import Judges
+from support.system.machine import require_sandbox
 
 SECRET = "7391"
 TESTS_C = f"""#include <stdio.h>

@@ -22,8 +22,8 @@ from halo_forge.verifiers.feedback import feedback
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 from halo_forge.verifiers.tools.interpreter import find_interpreter
 from halo_forge.verifiers.verdict import judge
-from support.machine import require_sandbox
-from support.repositories import FILES, SECRET, Shop, make_shop, write_files
+from support.problems.repositories import FILES, SECRET, Shop, make_shop, write_files
+from support.system.machine import require_sandbox
 
 pytestmark = pytest.mark.slow
 

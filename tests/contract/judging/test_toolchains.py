@@ -23,7 +23,7 @@ from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.tools.shell import command_names
 from halo_forge.verifiers.verdict import judge
-from support.machine import require_sandbox
+from support.system.machine import require_sandbox
 
 PRINTS_MARK = '#include <stdio.h>\nint main(void) { printf("%d", MARK); }'
 SECRETS = (".ssh/key", ".local/share/keys", ".local/bin/deploy", "gcc/notes", "gcc/bin/deploy", "tests.jsonl")

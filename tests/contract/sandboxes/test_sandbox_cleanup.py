@@ -20,8 +20,7 @@ import pytest
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.sandbox.base import RESULT_FD
 from halo_forge.types import Execution
-from support.patience import SOON_S
-from support.sandboxes import (
+from support.judge.sandboxes import (
     EVERY_KIND,
     LIMITS,
     Box,
@@ -34,6 +33,7 @@ from support.sandboxes import (
     other_processes,
     shared,
 )
+from support.patience import SOON_S
 
 __all__ = ["box", "fair_box", "other_processes", "shared"]  # fixtures
 
@@ -163,7 +163,7 @@ def test_running_out_of_descriptors_is_a_judge_error(fair_box: Box) -> None:
 KILLED_JUDGE = """
 import sys, threading
 sys.path[:0] = {path!r}
-from support.sandboxes import Box
+from support.judge.sandboxes import Box
 box = Box({kind!r})
 def work(script, marker):
     while True:

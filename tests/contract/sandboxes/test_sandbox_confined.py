@@ -25,8 +25,8 @@ import pytest
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.confined.directory import remove_abandoned
 from halo_forge.types import KilledBy
+from support.judge.sandboxes import LIMITS, Box, lent, needs_python, opened, other_processes, shared
 from support.patience import SOON_S
-from support.sandboxes import LIMITS, Box, lent, needs_python, opened, other_processes, shared
 
 __all__ = ["other_processes", "shared"]  # fixtures
 pytestmark = needs_python
@@ -313,7 +313,7 @@ KILLED_JUDGE = """
 import sys
 sys.path[:0] = {path!r}
 from dataclasses import replace
-from support.sandboxes import LIMITS, Box
+from support.judge.sandboxes import LIMITS, Box
 Box("confined").sh("(setsid sleep 600 &); touch started; exec sleep 600", limits=replace(LIMITS, cpu_s=600))
 """
 

@@ -17,7 +17,7 @@ import pytest
 
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, Tier
 from halo_forge.types import Execution, KilledBy
-from support.sandboxes import (
+from support.judge.sandboxes import (
     LIMITS,
     Box,
     box,

@@ -13,7 +13,7 @@ import pytest
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import Command
 from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
-from support.sandboxes import (
+from support.judge.sandboxes import (
     LIMITS,
     Box,
     other_processes,

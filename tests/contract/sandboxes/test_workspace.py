@@ -30,8 +30,8 @@ from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.sandbox.workspace import File
 from halo_forge.types import KilledBy
-from support.machine import require_sandbox
 from support.patience import SOON_S
+from support.system.machine import require_sandbox
 
 Open = Callable[..., hf.Workspace]
 isolated = pytest.mark.parametrize("sandbox", ["strict", "confined"], indirect=True)

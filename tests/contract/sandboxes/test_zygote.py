@@ -15,7 +15,7 @@ from dataclasses import replace
 import pytest
 
 from halo_forge.types import Language, Outcome, Problem
-from support.zygotes import SUITE, WORLD, Both, both, in_a_fork, started_afresh, verdict_of
+from support.judge.zygotes import SUITE, WORLD, Both, both, in_a_fork, started_afresh, verdict_of
 
 __all__ = ["both"]  # fixtures
 

@@ -23,7 +23,7 @@ from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
 from halo_forge.types import Case, Language, Limits, Outcome, Problem
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.verifier import PythonVerifier
-from support.zygotes import (
+from support.judge.zygotes import (
     ANSWERS,
     SUITE,
     Both,

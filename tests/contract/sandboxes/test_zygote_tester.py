@@ -19,7 +19,7 @@ from halo_forge.sandbox import proc
 from halo_forge.types import Language, Limits, Outcome, Problem, Verdict
 from halo_forge.verifiers.python.suites import compile_suite
 from halo_forge.verifiers.python.verifier import PythonVerifier
-from support.zygotes import ANSWERS, SUITE, Both, both, lives, of_living, status, verdict_of
+from support.judge.zygotes import ANSWERS, SUITE, Both, both, lives, of_living, status, verdict_of
 
 __all__ = ["both"]  # fixtures
 

@@ -25,7 +25,7 @@ from halo_forge.models.transformers.load import load, read_prompt_tokenizer, rea
 from halo_forge.models.vllm.engine import VllmEngine
 from halo_forge.models.weights.adapter_caveats import adapter_caveats
 from halo_forge.models.weights.directories import Checkpoint
-from support.small_models import bytes_tokenizer, small_model
+from support.models.small_models import bytes_tokenizer, small_model
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 

@@ -23,8 +23,8 @@ from halo_forge.training.examples.tokenized import IGNORED, from_teacher
 from halo_forge.training.sft.data import read_data
 from halo_forge.types import Language, Problem, Sample
 from halo_forge.types.episode import AgentFormat, Call, Episode, Step
-from support.agents import FIX, bash, project, said, scripted
-from support.serving import serving
+from support.episodes.agents import FIX, bash, project, said, scripted
+from support.servers.serving import serving
 
 pytest.importorskip("trl", reason="training is not installed (trl)")
 
@@ -34,7 +34,7 @@ import trl
 from tokenizers import Regex
 from tokenizers.pre_tokenizers import Sequence, Split
 
-from support.small_models import SMALL
+from support.models.small_models import SMALL
 
 pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
 

@@ -38,7 +38,7 @@ from halo_forge.training.job import ADAPTER, FINAL_MODEL, Job, TrainFigures, Tra
 from halo_forge.training.trainer import lora_trainer
 from halo_forge.training.trainer.layers import with_new_adapter
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SamplingOverrides
-from support.families import FAMILIES, write_family
+from support.models.families import FAMILIES, write_family
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other

@@ -28,7 +28,7 @@ import transformers
 from halo_forge.models.transformers.describe import describe, read_config
 from halo_forge.models.transformers.load import as_sampled, load, read_eos_ids, read_prompt_tokenizer
 from halo_forge.models.transformers.slots import TorchSlots, prefill, unsupported_reason
-from support.small_models import bytes_tokenizer, in_4_bits, in_fp8
+from support.models.small_models import bytes_tokenizer, in_4_bits, in_fp8
 
 PROMPT = list(range(5, 25))
 TEXT: dict[str, Any] = {

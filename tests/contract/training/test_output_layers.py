@@ -20,7 +20,7 @@ from halo_forge.models.transformers.load import load
 from halo_forge.models.weights.directories import Checkpoint
 from halo_forge.training.exporting.model import export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
-from support.small_models import small_model
+from support.models.small_models import small_model
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 

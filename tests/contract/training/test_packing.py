@@ -20,7 +20,7 @@ from halo_forge.models.llamacpp import LlamaCppEngine
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, PromptStyle
-from support.fixtures_models import LLAMA_KEY, llama_serving
+from support.models.fixtures_models import LLAMA_KEY, llama_serving
 
 pytest.importorskip("torch", reason="engine transformers is not installed (torch)")
 pytest.importorskip("peft", reason="engine transformers is not installed (peft)")
@@ -38,9 +38,9 @@ from halo_forge.models.gguf_export.write import FILE_TYPES, export_gguf, write_k
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers.describe import read_config
 from halo_forge.models.weights.directories import Checkpoint
-from support.fidelity import Reference, problems
-from support.packable import MODELS, random_model
-from support.small_gguf import WORDS, Reader
+from support.models.fidelity import Reference, problems
+from support.models.packable import MODELS, random_model
+from support.models.small_gguf import WORDS, Reader
 
 TOKENS = 40
 

@@ -24,7 +24,7 @@ from halo_forge.models.weights.gguf import read_header
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types.plan import EnginePlan
-from support.fixtures_models import own_llama_server
+from support.models.fixtures_models import own_llama_server
 
 pytestmark = pytest.mark.slow
 

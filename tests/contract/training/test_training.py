@@ -57,7 +57,7 @@ from safetensors.torch import load_file, save_file
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.training.trainer import activations, layers
 from halo_forge.training.trainer import lora_trainer as train
-from support.small_models import ARCHITECTURES, GREEDY, random_weights, samples_of, small_model
+from support.models.small_models import ARCHITECTURES, GREEDY, random_weights, samples_of, small_model
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from support.running import write_lines
+from support.runs.running import write_lines
 
 pytest.importorskip("trl", reason="training is not installed (trl)")
 
@@ -44,9 +44,9 @@ from halo_forge.training.trainer import checks
 from halo_forge.training.trainer.lora_trainer import LoraTrainer
 from halo_forge.types import Language, Problem, Sample
 from halo_forge.types.events import ignore
-from support.cgroups import limited_group
-from support.running import Events, refusal
-from support.thinkers import examples_of, losses_of_trl, thinker
+from support.models.thinkers import examples_of, losses_of_trl, thinker
+from support.runs.running import Events, refusal
+from support.system.cgroups import limited_group
 
 pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.usefixtures("one_thread")]
 

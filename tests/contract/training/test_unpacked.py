@@ -24,8 +24,8 @@ import transformers
 from halo_forge.models.gguf_export import dequantize as module
 from halo_forge.models.gguf_export.dequantize import dequantize_gguf
 from halo_forge.models.gguf_export.write import export_gguf
-from support.packable import random_model
-from support.small_gguf import WORDS
+from support.models.packable import random_model
+from support.models.small_gguf import WORDS
 
 short_model = partial(random_model, vocab_size=WORDS)
 TEXTS = (

@@ -37,10 +37,10 @@ from halo_forge.training.raft.phase_specs import PhaseSpec
 from halo_forge.training.sft import execute as sft
 from halo_forge.training.spec import SftSpec
 from halo_forge.types.events import ignore
-from support import running
-from support.families import FAMILIES
-from support.loopback_hub import Trouble, hub_with
-from support.small_models import bytes_tokenizer, in_4_bits, in_fp8, in_integers, in_mxfp4
+from support.models.families import FAMILIES
+from support.models.small_models import bytes_tokenizer, in_4_bits, in_fp8, in_integers, in_mxfp4
+from support.runs import running
+from support.servers.loopback_hub import Trouble, hub_with
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other

@@ -16,9 +16,9 @@ import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
 from e2e.running.test_run import schema
 from halo_forge.comparison.limited_episodes import is_same_agent
-from support.agents import FIX, SECRET, Turn, bash, call, is_probe, project, said, scripted, step_number
-from support.exercises import write_exercise
-from support.serving import Act, Body, delta, error, serving, stream
+from support.episodes.agents import FIX, SECRET, Turn, bash, call, is_probe, project, said, scripted, step_number
+from support.problems.exercises import write_exercise
+from support.servers.serving import Act, Body, delta, error, serving, stream
 
 pytestmark = pytest.mark.slow
 

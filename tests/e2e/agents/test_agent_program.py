@@ -19,9 +19,9 @@ import halo_forge as hf
 from e2e.agents.test_agent import outputs, samples
 from e2e.conftest import Answer, CommandLine
 from e2e.running.test_run import schema
-from support.agents import FIX, SECRET, Turn, bash, is_probe, project, said, scripted
-from support.programs import essence, rebuilt_bodies, stored_episode
-from support.serving import Act, Body, error, serving
+from support.episodes.agents import FIX, SECRET, Turn, bash, is_probe, project, said, scripted
+from support.episodes.programs import essence, rebuilt_bodies, stored_episode
+from support.servers.serving import Act, Body, error, serving
 
 pytestmark = pytest.mark.slow
 

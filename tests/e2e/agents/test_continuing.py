@@ -14,8 +14,8 @@ import pytest
 
 from e2e.agents.test_agent import MINI, RUN, SUBMIT, samples
 from e2e.conftest import Answer, CommandLine
-from support.agents import FIX, Turn, bash, is_probe, project, scripted, step_number, too_long
-from support.serving import Act, Body, Server, delta, serving, stream
+from support.episodes.agents import FIX, Turn, bash, is_probe, project, scripted, step_number, too_long
+from support.servers.serving import Act, Body, Server, delta, serving, stream
 
 pytestmark = pytest.mark.slow
 

@@ -18,7 +18,7 @@ from e2e.conftest import Answer, CommandLine
 from halo_forge.errors import UserError
 from halo_forge.problems.rows import read_row
 from halo_forge.tasks.dependencies.store import Dependency
-from support.exercises import file_server, packed
+from support.problems.exercises import file_server, packed
 
 pytestmark = pytest.mark.usefixtures("sandbox")
 

@@ -19,9 +19,9 @@ import pytest
 import halo_forge as hf
 from e2e.agents.test_agent import MINI, SUBMIT
 from halo_forge.judge.hosts.local import EPISODES_PER_HOST
-from support.agents import FIX, project, scripted
+from support.episodes.agents import FIX, project, scripted
 from support.patience import LONG_S, SOON_S
-from support.serving import serving
+from support.servers.serving import serving
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("sandbox")]
 
@@ -275,7 +275,7 @@ def test_a_wrong_id_or_command_is_a_user_error(environment: hf.Environment) -> N
 def test_trl_plays_episodes_that_pass_and_fail_with_the_tool_of_a_run() -> None:
     from transformers.utils import get_json_schema
 
-    from support import tiny_agent
+    from support.episodes import tiny_agent
 
     with hf.Environment(tiny_agent.PROBLEMS, allow_in_process=True) as own:
         rollout: Any = own.for_trl()

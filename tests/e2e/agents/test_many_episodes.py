@@ -12,8 +12,8 @@ from e2e.conftest import HALO_FORGE, Answer, CommandLine
 from halo_forge.judge.hosts.capacity import PROGRAM_FOOTPRINT, SHELL_FOOTPRINT
 from halo_forge.sandbox.cgroups import free_memory
 from halo_forge.sandbox.environment import MEBIBYTE
-from support.agents import FIX, bash, said, scripted
-from support.serving import Act, Body, serving
+from support.episodes.agents import FIX, bash, said, scripted
+from support.servers.serving import Act, Body, serving
 
 pytestmark = pytest.mark.slow
 

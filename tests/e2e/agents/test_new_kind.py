@@ -1,4 +1,4 @@
-"""A kind of task that only `support.new_kind` knows is run, stored, resumed and reported like any other."""
+"""A kind of task that only `support.problems.new_kind` knows is run, stored, resumed and reported like any other."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from halo_forge.errors import JudgeError, UserError
 from halo_forge.problems.wire import to_wire
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Language, Problem
-from support.agents import is_probe, scripted, step_number
-from support.new_kind import Tidying
-from support.serving import Body, serving
+from support.episodes.agents import is_probe, scripted, step_number
+from support.problems.new_kind import Tidying
+from support.servers.serving import Body, serving
 
 TESTS = Path(__file__).parents[2]
-COMMAND = (sys.executable, "-m", "support.new_kind")
+COMMAND = (sys.executable, "-m", "support.problems.new_kind")
 PROBLEMS = [
     {"id": name, "prompt": f"Move the notes into docs [{name}].", "untidy": ["a.md"], "tidy": ["docs/a.md"]}
     for name in ("lazy", "tidy")

@@ -15,7 +15,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.projects import tree
 from halo_forge.training.raft.execute import _choose_problems
 from halo_forge.training.spec import RaftSpec
-from support.agents import project
+from support.episodes.agents import project
 
 EXAMPLE = Path(__file__).parents[3] / "examples/project"
 RECORD = json.loads((EXAMPLE / "problems.jsonl").read_text())

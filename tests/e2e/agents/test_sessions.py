@@ -19,7 +19,7 @@ import yaml
 
 from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge.cli import STOPPED
-from support.agents import FIX, project
+from support.episodes.agents import FIX, project
 from support.patience import LONG_S, SOON_S
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("sandbox")]

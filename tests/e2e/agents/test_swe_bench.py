@@ -22,11 +22,20 @@ from e2e.machines.test_cluster import judge_server
 from e2e.machines.test_containers import THREE_ROWS, run
 from e2e.running.test_run import schema
 from e2e.warm import warm
-from support.agents import scripted
-from support.environments import add_pytest, make_environment
-from support.instances import BUG, FIXED, FORGING_CONFTEST, HIDDEN_NUMBER, REPOSITORY, SOURCE, Shapes, prediction
-from support.programs import ONE_QUESTION
-from support.serving import serving
+from support.episodes.agents import scripted
+from support.episodes.programs import ONE_QUESTION
+from support.judge.environments import add_pytest, make_environment
+from support.problems.instances import (
+    BUG,
+    FIXED,
+    FORGING_CONFTEST,
+    HIDDEN_NUMBER,
+    REPOSITORY,
+    SOURCE,
+    Shapes,
+    prediction,
+)
+from support.servers.serving import serving
 
 pytestmark = pytest.mark.slow
 
@@ -313,8 +322,8 @@ def test_verdicts_are_the_same_in_a_container(row: str) -> None:
     program = f"""
 import json, pathlib, sys
 sys.path.insert(0, {str(Path(__file__).parents[2])!r})
-from support.environments import add_pytest, make_environment
-from support.instances import *
+from support.judge.environments import add_pytest, make_environment
+from support.problems.instances import *
 shapes = Shapes.make(pathlib.Path("/tmp/clones"))
 add_pytest(make_environment(pathlib.Path("/tmp/python")))
 json.dump([shapes.record()], open("set.jsonl", "w"))

@@ -22,10 +22,10 @@ from halo_forge.tasks.swe_bench.environments import LEFT_OUT_FILE, InstanceEnvir
 from halo_forge.tasks.swe_bench.recipes import Pins, read_pins
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.verifiers.config import JudgeConfig
-from support.agents import scripted
-from support.https import FileServer, serving_files
-from support.instances import BUG, FIXED, REPOSITORY, Shapes, commit_files, commit_submodule, prediction
-from support.serving import serving
+from support.episodes.agents import scripted
+from support.problems.instances import BUG, FIXED, REPOSITORY, Shapes, commit_files, commit_submodule, prediction
+from support.servers.https import FileServer, serving_files
+from support.servers.serving import serving
 
 pytestmark = pytest.mark.slow
 

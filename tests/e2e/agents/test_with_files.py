@@ -14,9 +14,9 @@ from halo_forge.errors import UserError
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
 from halo_forge.tasks.shell import AgentShell
-from support.agents import FIX, project, scripted
-from support.commit_tasks import needs
-from support.serving import Act, Body, serving
+from support.episodes.agents import FIX, project, scripted
+from support.problems.commit_tasks import needs
+from support.servers.serving import Act, Body, serving
 
 pytestmark = [pytest.mark.slow, needs("git")]
 

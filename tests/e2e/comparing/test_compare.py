@@ -9,7 +9,7 @@ import json
 import pytest
 
 from e2e.conftest import Answer, CommandLine
-from support.comparing import discordant, write_result
+from support.results.comparing import discordant, write_result
 
 PROBLEMS = [
     {"id": f"p{i}", "prompt": f"Print {i}.", "language": "python", "expected_output": f"{i}\n", "category": "ab"[i % 2]}

@@ -10,9 +10,9 @@ import pytest
 
 import halo_forge as hf
 from e2e.conftest import CommandLine
-from support.running import problem
-from support.serving import serving
-from support.writer import Writer, prose
+from support.runs.running import problem
+from support.servers.serving import serving
+from support.servers.writer import Writer, prose
 
 WRITERS = {"brief": Writer(), "thinker": Writer(prose(600)), "capped": Writer(prose(600), cap=512)}
 

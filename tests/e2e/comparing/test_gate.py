@@ -9,7 +9,7 @@ import json
 import pytest
 
 from e2e.conftest import CommandLine
-from support.comparing import discordant, write_result
+from support.results.comparing import discordant, write_result
 
 GATE = ("benchmark", "compare", "base.json", "new.json", "--require", "no-worse", "--margin", "3")
 

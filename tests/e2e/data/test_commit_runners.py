@@ -12,9 +12,9 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import CommandLine
 from e2e.data.test_from_commits import only_task
-from support.commit_tasks import lines_of, needs, play
-from support.environments import add_pytest, make_environment
-from support.histories import commit, git, write
+from support.judge.environments import add_pytest, make_environment
+from support.problems.commit_tasks import lines_of, needs, play
+from support.problems.histories import commit, git, write
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 

@@ -13,7 +13,7 @@ from e2e.conftest import Answer, CommandLine
 from halo_forge.problems import load_problems
 from halo_forge.problems.sets import multipl_e
 from halo_forge.types import Language
-from support.judging import missing_tools
+from support.judge.judging import missing_tools
 
 FORMATS = Path(__file__).parents[2] / "golden" / "formats"
 HUMANEVAL = load_problems("humaneval").problems

@@ -23,9 +23,9 @@ import pytest
 from e2e.conftest import Answer, CommandLine
 from halo_forge.problems import load_problems
 from halo_forge.problems.wire import WireProblem, to_wire
-from support.commit_tasks import needs, play
-from support.environments import add_pytest, make_environment
-from support.histories import commit, git, write
+from support.judge.environments import add_pytest, make_environment
+from support.problems.commit_tasks import needs, play
+from support.problems.histories import commit, git, write
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 

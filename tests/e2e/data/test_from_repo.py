@@ -14,8 +14,8 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
 from halo_forge.problems import load_problems
-from support.environments import make_environment
-from support.repositories import FILES, SECRET, Shop, make_shop, write_files
+from support.judge.environments import make_environment
+from support.problems.repositories import FILES, SECRET, Shop, make_shop, write_files
 
 pytestmark = pytest.mark.slow
 

@@ -15,7 +15,7 @@ from pyarrow import parquet
 
 from e2e.conftest import CommandLine
 from halo_forge.problems.sets.benchmarks import BENCHMARKS
-from support.loopback_hub import REVISION, hub_with
+from support.servers.loopback_hub import REVISION, hub_with
 
 MBPP_PLUS = Path(__file__).parents[2] / "golden" / "formats" / "mbpp-plus-hub.jsonl"
 

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from e2e.conftest import CommandLine
-from support.commit_tasks import lines_of, needs, play
-from support.environments import make_environment
-from support.histories import commit, write
+from support.judge.environments import make_environment
+from support.problems.commit_tasks import lines_of, needs, play
+from support.problems.histories import commit, write
 
 pytestmark = [pytest.mark.slow, needs("git")]
 

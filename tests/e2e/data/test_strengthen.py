@@ -9,7 +9,7 @@ import pytest
 from e2e.conftest import CommandLine
 from halo_forge.problems import load_problems
 from halo_forge.types import JSONObject
-from support.running import problem, read_lines
+from support.runs.running import problem, read_lines
 
 
 def function(name: str, body: str, tests: str) -> JSONObject:

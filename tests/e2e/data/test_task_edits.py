@@ -12,11 +12,11 @@ import halo_forge as hf
 from e2e.conftest import CommandLine
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
-from support.agents import scripted
-from support.commit_tasks import lines_of, needs
-from support.environments import make_environment
-from support.histories import commit
-from support.serving import serving
+from support.episodes.agents import scripted
+from support.judge.environments import make_environment
+from support.problems.commit_tasks import lines_of, needs
+from support.problems.histories import commit
+from support.servers.serving import serving
 
 pytestmark = [pytest.mark.slow, needs("git")]
 

@@ -8,7 +8,7 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.results.schema import Result
-from support.problem_files import write
+from support.problems.problem_files import write
 
 pytestmark = [pytest.mark.smoke, pytest.mark.usefixtures("sandbox")]
 

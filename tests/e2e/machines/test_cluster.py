@@ -21,12 +21,12 @@ import pytest
 import halo_forge
 from e2e.conftest import HALO_FORGE, Answer, CommandLine
 from halo_forge.problems import load_problems
-from support.agents import FIX, project, scripted
-from support.environments import make_environment
-from support.histories import commit, write
+from support.episodes.agents import FIX, project, scripted
+from support.judge.environments import make_environment
 from support.patience import LONG_S, SOON_S
-from support.ray_cluster import ADDRESS, RayCluster, can_be_started, kill, ray_cluster
-from support.serving import serving
+from support.problems.histories import commit, write
+from support.servers.serving import serving
+from support.system.ray_cluster import ADDRESS, RayCluster, can_be_started, kill, ray_cluster
 
 pytestmark = pytest.mark.slow
 

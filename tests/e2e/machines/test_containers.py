@@ -12,8 +12,8 @@ import pytest
 
 from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge.sandbox.base import Tier
-from support.container import in_container, why_not
-from support.machine import require_sandbox
+from support.system.container import in_container, why_not
+from support.system.machine import require_sandbox
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ import os
 
 import load
 
-from support.machine import require_sandbox
+from support.system.machine import require_sandbox
 
 SHARES = load.Plan(samples=20, limit_s=1.0, honest=(0.1, 0.45), over=(2.5, 3.0))  # wide: other tests are busy too
 

@@ -16,11 +16,11 @@ import pytest
 
 from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge.sandbox.base import Tier
-from support.agents import FIX, project, scripted
-from support.cgroups import limited_group
-from support.machine import require_sandbox
+from support.episodes.agents import FIX, project, scripted
 from support.patience import LONG_S
-from support.serving import serving
+from support.servers.serving import serving
+from support.system.cgroups import limited_group
+from support.system.machine import require_sandbox
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("tier")]
 

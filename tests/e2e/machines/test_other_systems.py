@@ -14,7 +14,7 @@ from e2e.conftest import CommandLine
 
 pytestmark = pytest.mark.slow
 
-PROGRAM = Path(__file__).parents[2] / "support" / "without_linux.py"
+PROGRAM = Path(__file__).parents[2] / "support/system/without_linux.py"
 
 
 def elsewhere(directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -9,9 +9,9 @@ import pytest
 from e2e.conftest import CommandLine
 from halo_forge.runs.spec import RunSettings
 from halo_forge.training.teacher import Teacher, parse_teacher_options
-from support.running import problem
-from support.serving import Act, Body, error, prompt_of, serving
-from support.writer import Writer, prose
+from support.runs.running import problem
+from support.servers.serving import Act, Body, error, prompt_of, serving
+from support.servers.writer import Writer, prose
 
 TYPED, EXPORTED = "typed-secret", "exported-secret"
 

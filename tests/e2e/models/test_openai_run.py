@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import CommandLine
-from support import services
 from support.patience import LONG_S
-from support.serving import Act, Body, Server, answer, error, prompt_of, serving
+from support.servers import services
+from support.servers.serving import Act, Body, Server, answer, error, prompt_of, serving
 
 KEY = "sk-this-must-not-be-found-anywhere"
 PROBLEMS = [

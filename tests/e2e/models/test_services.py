@@ -20,11 +20,11 @@ from halo_forge.training.raft.plan import Plan, RunPaths, Sampling
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import PromptStyle
 from halo_forge.types.events import ignore
-from support.agents import project, scripted
-from support.local_ollama import Model, Ollama
-from support.running import problem
-from support.serving import Act, Body, Server
-from support.writer import Writer
+from support.episodes.agents import project, scripted
+from support.runs.running import problem
+from support.servers.local_ollama import Model, Ollama
+from support.servers.serving import Act, Body, Server
+from support.servers.writer import Writer
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from e2e.conftest import CommandLine
-from support.comparing import discordant, write_result
+from support.results.comparing import discordant, write_result
 
 GOOD, BAD = discordant(30, 10, 60)
 

@@ -13,10 +13,10 @@ import pytest
 
 from e2e.conftest import CommandLine
 from e2e.training.test_full import QUICK, TRAINABLE, begun
-from support.agents import FIX, project, scripted
-from support.environments import add_pytest, make_environment
-from support.instances import FIXED, SOURCE, Shapes, prediction
-from support.serving import serving
+from support.episodes.agents import FIX, project, scripted
+from support.judge.environments import add_pytest, make_environment
+from support.problems.instances import FIXED, SOURCE, Shapes, prediction
+from support.servers.serving import serving
 
 pytestmark = pytest.mark.slow
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import CommandLine
-from support.comparing import write_result
+from support.results.comparing import write_result
 
 PROBLEMS = [
     {"id": f"p{i}", "prompt": f"Print {i}.", "language": "python", "expected_output": f"{i}\n", "category": "ab"[i % 2]}

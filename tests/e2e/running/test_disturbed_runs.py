@@ -24,11 +24,11 @@ from e2e.warm import warm
 from halo_forge.cli import STOPPED
 from halo_forge.sandbox.base import Tier
 from halo_forge.types import Language
-from support.agents import scripted
-from support.disturbing import descendant, family, signal_each
-from support.judging import missing_tools
-from support.machine import require_sandbox
-from support.serving import serving
+from support.episodes.agents import scripted
+from support.judge.judging import missing_tools
+from support.servers.serving import serving
+from support.system.disturbing import descendant, family, signal_each
+from support.system.machine import require_sandbox
 
 FIRST_SEED = int(os.environ.get("FIRST_SEED", "0"))
 PRINTS = {"expected_output": "1"}

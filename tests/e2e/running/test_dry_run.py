@@ -10,10 +10,10 @@ import pytest
 
 import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
-from support.agents import project
-from support.instances import Shapes
-from support.loopback_hub import Trouble, hub_with
-from support.serving import serving
+from support.episodes.agents import project
+from support.problems.instances import Shapes
+from support.servers.loopback_hub import Trouble, hub_with
+from support.servers.serving import serving
 
 PROBLEMS = [
     {"id": f"p{n}", "prompt": f"Print {n}.", "language": "python", "expected_output": f"{n}\n"} for n in range(8)

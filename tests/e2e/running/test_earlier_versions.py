@@ -12,9 +12,9 @@ import pytest
 
 from e2e.conftest import Answer, CommandLine
 from halo_forge.version import JUDGE_REVISION
-from support.agents import is_probe, scripted, step_number
-from support.histories import counting_history
-from support.serving import serving
+from support.episodes.agents import is_probe, scripted, step_number
+from support.problems.histories import counting_history
+from support.servers.serving import serving
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH = "240e8ef", "19019d6", "aed6375", "a877dbe6", "f7b5bedd"
 SIXTH, SEVENTH, EIGHTH, NINTH, TENTH = "da57dca7", "d936599d", "d5d0bd8a", "21c1076b", "0fbd5d7a"

@@ -20,8 +20,8 @@ from e2e.scoring import SCORE, WRONG_EVERY, expected, outcomes, ready, sample
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Tier
 from halo_forge.sandbox.bubblewrap import find_bwrap
-from support.machine import require_sandbox
 from support.patience import LONG_S
+from support.system.machine import require_sandbox
 
 __all__ = ["ready"]  # fixtures
 

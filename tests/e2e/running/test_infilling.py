@@ -20,8 +20,8 @@ from halo_forge.problems.sets.pinned import PinnedRepository
 from halo_forge.rewards import code_reward
 from halo_forge.types import Outcome
 from halo_forge.types.project import Tree
-from support.exercises import file_server, packed
-from support.small_gguf import talkative_gguf
+from support.models.small_gguf import talkative_gguf
+from support.problems.exercises import file_server, packed
 
 pytestmark = pytest.mark.slow
 

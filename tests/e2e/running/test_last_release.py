@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import CommandLine
-from support.agents import is_probe, scripted, step_number
-from support.histories import counting_history
-from support.serving import serving
-from support.writer import Writer, prose
+from support.episodes.agents import is_probe, scripted, step_number
+from support.problems.histories import counting_history
+from support.servers.serving import serving
+from support.servers.writer import Writer, prose
 
 RELEASE = "cef7a0be9"
 HALF_DONE, FINISHED = f"{RELEASE}/half-done", f"{RELEASE}/finished"

@@ -10,7 +10,7 @@ import pytest
 
 from e2e.conftest import CommandLine
 from e2e.running.test_run import schema
-from support.serving import Act, Body, Server, answer, serving
+from support.servers.serving import Act, Body, Server, answer, serving
 
 PROBLEMS: list[dict[str, Any]] = [
     {"id": f"p{n}", "prompt": f"Print {n}.", "language": "python", "expected_output": f"{n}\n"} for n in range(3)

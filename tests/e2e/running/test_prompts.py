@@ -12,8 +12,8 @@ import pytest
 
 from e2e.conftest import Answer, CommandLine
 from halo_forge.version import PROMPT_REVISION
-from support.fixtures_models import LLAMA_KEY, llama_serving
-from support.small_gguf import talkative_gguf
+from support.models.fixtures_models import LLAMA_KEY, llama_serving
+from support.models.small_gguf import talkative_gguf
 
 CHAT_ML = (
     "{% for m in messages %}<|im_start|>{{ m.role }}\n{{ m.content }}<|im_end|>\n{% endfor %}"

@@ -20,8 +20,8 @@ from halo_forge.results.schema import Result
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.registry import _LOW_PRIORITY
 from halo_forge.verifiers.tools.shipped import START_ZYGOTE
-from support.disturbing import compiler_script
 from support.patience import LONG_S
+from support.system.disturbing import compiler_script
 
 FIELDS = {
     "problem_id", "index", "text", "n_tokens", "finish_reason", "seed", "outcome", "passed", "compiled", "cpu_s",

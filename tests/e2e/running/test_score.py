@@ -11,7 +11,7 @@ import pytest
 from e2e.conftest import CommandLine
 from e2e.running.test_run import schema
 from halo_forge.problems import load_problems
-from support.environments import make_environment
+from support.judge.environments import make_environment
 
 HUMANEVAL = load_problems("humaneval").problems
 

@@ -6,7 +6,7 @@ import pytest
 
 from e2e.conftest import CommandLine
 from halo_forge.types import Language
-from support.judging import missing_tools
+from support.judge.judging import missing_tools
 
 PYTHON = {
     "id": "p",

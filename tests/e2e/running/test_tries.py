@@ -27,8 +27,8 @@ from halo_forge.store.tries import with_histories
 from halo_forge.training.raft import summary as raft_summary
 from halo_forge.training.raft.plan import RunPaths
 from halo_forge.training.raft.summary import all_tries
-from support.raft_summaries import summary
-from support.serving import Act, Body, error, serving
+from support.results.raft_summaries import summary
+from support.servers.serving import Act, Body, error, serving
 
 RIGHT, WRONG, BROKEN = (f"```python\ndef f(x):\n    return {body}\n```" for body in ("x + 1", "None", "("))
 PROBLEMS = [

@@ -30,9 +30,9 @@ from halo_forge.training.exporting.sources import load_sources
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.exporting.writing import write_rows
 from halo_forge.types import Case, Limits, Outcome
-from support.agents import FIX, call, project, said, scripted
-from support.loopback_hub import hub_with
-from support.serving import serving
+from support.episodes.agents import FIX, call, project, said, scripted
+from support.servers.loopback_hub import hub_with
+from support.servers.serving import serving
 
 pytestmark = pytest.mark.slow
 

@@ -50,7 +50,7 @@ def calm(shared: CommandLine) -> tuple[CommandLine, Answer]:
 def begun(place: Path, request: pytest.FixtureRequest) -> CommandLine:
     """A directory with the model, problems to train on, and others to test with."""
     directory = request.getfixturevalue("small_directory")  # skips where it cannot be made
-    from support.small_models import talker
+    from support.models.small_models import talker
 
     digits = range(32, 42)  # tokens of the tokenizer
     talker({2: 0.4, **dict.fromkeys(digits, 0.06)}, directory, place / "model", num_hidden_layers=1)
@@ -478,7 +478,7 @@ def test_cycles_that_kept_only_their_adapters_are_models_and_stages(shared: Comm
 
 @TRAINABLE
 def test_a_model_that_needs_generate_is_sampled_for_training(shared: CommandLine, model_directory: Path) -> None:
-    from support.families import write_family
+    from support.models.families import write_family
 
     write_family("Nemotron 3", model_directory, shared.directory / "mamba")
     answer = shared("raft", "train", "-m", "mamba", "-p", "train.jsonl", *QUICK, "-o", "sampled")

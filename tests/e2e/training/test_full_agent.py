@@ -17,9 +17,9 @@ from halo_forge.models.registry import find_model
 from halo_forge.models.weights.gguf import read_header
 from halo_forge.training.examples.tokenized import IGNORED, read_examples
 from halo_forge.training.raft.agent import as_gguf
-from support.agents import FIX, call, project, said, scripted
+from support.episodes.agents import FIX, call, project, said, scripted
 from support.patience import LONG_S
-from support.serving import serving
+from support.servers.serving import serving
 
 pytestmark = TRAINABLE
 
@@ -43,8 +43,8 @@ def tokenizer(halo: CommandLine, small_directory: Path) -> Any:
     import torch
     import transformers
 
-    from support.small_gguf import talkative
-    from support.small_models import small_model
+    from support.models.small_gguf import talkative
+    from support.models.small_models import small_model
 
     words = transformers.AutoTokenizer.from_pretrained(small_directory)
     words.add_tokens([CALL])

@@ -19,7 +19,7 @@ import pytest
 
 from e2e.conftest import Answer, CommandLine
 from e2e.fork_server import fork_server
-from support.loopback_hub import Trouble, hub_with
+from support.servers.loopback_hub import Trouble, hub_with
 
 pytestmark = [pytest.mark.engines("trl"), pytest.mark.timeout(1800)]
 
@@ -84,7 +84,7 @@ def large_model() -> dict[str, bytes]:
 
 @pytest.fixture(scope="module")
 def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
-    from support.thinkers import thinker
+    from support.models.thinkers import thinker
 
     halo = CommandLine(tmp_path_factory.mktemp("cards"))
     thinker(halo.directory / "model", mlp=512, layers=2)
@@ -138,8 +138,8 @@ def test_weights_in_4_bits_can_be_sharded(machine: Machine) -> None:
 
 @pytest.mark.nightly
 def test_a_qlora_is_trained_and_measured_on_a_card_that_holds_only_4_bits(machine: Machine) -> None:
-    from support.small_models import bytes_tokenizer, in_4_bits
-    from support.thinkers import thinker
+    from support.models.small_models import bytes_tokenizer, in_4_bits
+    from support.models.thinkers import thinker
 
     folder = machine.halo.directory
     bytes_tokenizer(in_4_bits(thinker(folder / "nf4/wide", mlp=4096, layers=12)))

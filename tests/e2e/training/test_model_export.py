@@ -37,9 +37,9 @@ from halo_forge.training.examples.tokenized import load_tokenizer
 from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import PromptStyle
-from support.fixtures_models import THINKING_TEMPLATE, with_template
+from support.models.fixtures_models import THINKING_TEMPLATE, with_template
+from support.models.small_models import small_model
 from support.patience import LONG_S
-from support.small_models import small_model
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 QUANTIZER = pytest.mark.skipif(shutil.which("llama-quantize") is None, reason="llama-quantize is not on the PATH")

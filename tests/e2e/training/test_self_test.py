@@ -14,7 +14,7 @@ import pytest
 from e2e.conftest import CommandLine
 from halo_forge.cli.selftest import parts
 from halo_forge.models.hardware.gpu import machine_gpu
-from support.fixtures_models import own_llama_server
+from support.models.fixtures_models import own_llama_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(machine_gpu() is not None, reason="this machine has a GPU")]
 

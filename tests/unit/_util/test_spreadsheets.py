@@ -16,7 +16,7 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.records.fields import is_prose
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Case, SampleForm
-from support.problem_files import write
+from support.problems.problem_files import write
 
 HEADER = ["id", "prompt", "stdin", "expected_output", "time_limit"]
 ROWS: list[list[Any]] = [["a", "Print café, twice", "1\n2", "café", 2.5], ["7", "Print 6", "x", "6", 2]]

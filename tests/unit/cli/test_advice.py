@@ -18,9 +18,9 @@ from halo_forge.errors import Cancelled
 from halo_forge.models.gguf_export.compare import PromptComparison
 from halo_forge.training.exporting.model import ModelExport
 from halo_forge.types import Caveat
-from support.comparing import RUN, result
-from support.machine import require_sandbox
-from support.running import RIGHT, run, spec, write_answers, write_problems
+from support.results.comparing import RUN, result
+from support.runs.running import RIGHT, run, spec, write_answers, write_problems
+from support.system.machine import require_sandbox
 
 
 @pytest.fixture(autouse=True)

@@ -16,7 +16,7 @@ from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate, rerun_standard
 from halo_forge.results.schema import Result
 from halo_forge.types import UNCATEGORIZED, Estimate
 from halo_forge.version import JUDGE_REVISION
-from support.comparing import RUN, changed, differing_by, result
+from support.results.comparing import RUN, changed, differing_by, result
 
 COUNTS = [(4, 1), (4, 3), (4, 0), (4, 4)]
 OTHER_COUNTS = [(4, 0), (4, 1), (4, 2), (4, 4)]

@@ -9,7 +9,7 @@ import pytest
 from halo_forge.comparison.build import build_comparison
 from halo_forge.comparison.statistics import difference, interval
 from halo_forge.comparison.types import Method
-from support.comparing import differing_by, grouped_in_twos, result
+from support.results.comparing import differing_by, grouped_in_twos, result
 
 
 def counts(seed: int) -> list[tuple[int, int]]:

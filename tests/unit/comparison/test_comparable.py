@@ -10,7 +10,7 @@ import pytest
 from halo_forge.comparison.build import build_comparison
 from halo_forge.comparison.checks import obstacles, remarks, setting_differences
 from halo_forge.results.schema import ProblemCount, Result
-from support.comparing import RUN, changed, counts, result
+from support.results.comparing import RUN, changed, counts, result
 
 PAIRS = [(4, 1), (4, 3), (4, 0)]
 

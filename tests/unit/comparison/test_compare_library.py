@@ -10,7 +10,7 @@ import halo_forge as hf
 from halo_forge.comparison import compare
 from halo_forge.errors import UserError
 from halo_forge.results.schema import Result
-from support.comparing import RUN, changed, discordant, result, write_result
+from support.results.comparing import RUN, changed, discordant, result, write_result
 
 GOOD, BAD = discordant(30, 10, 60)
 

@@ -14,7 +14,7 @@ import pytest
 from halo_forge.comparison.build import build_comparison
 from halo_forge.comparison.types import Pair
 from halo_forge.metrics import mean_pass_at_k
-from support.comparing import discordant, result
+from support.results.comparing import discordant, result
 
 ALPHA, BETA = 0.6, 0.9
 RUNS = 800

@@ -16,7 +16,7 @@ from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order
 from halo_forge.store import RunFiles
-from support.comparing import RUN, changed, result, write_result
+from support.results.comparing import RUN, changed, result, write_result
 from unit.comparison.test_leaderboard import GRID, board_of, cell
 
 COUNTS = [(2, 1), (2, 2)]

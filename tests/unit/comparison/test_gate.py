@@ -15,7 +15,7 @@ from halo_forge.comparison import Candidate, GateOutcome, Requirement, Rule, com
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.errors import UserError
 from halo_forge.report.content.gate_text import gate_lines
-from support.comparing import RUN, changed, discordant, result
+from support.results.comparing import RUN, changed, discordant, result
 
 PASSED, FAILED, UNDECIDED = GateOutcome.PASSED, GateOutcome.FAILED, GateOutcome.UNDECIDED
 Counts = list[tuple[int, int]]

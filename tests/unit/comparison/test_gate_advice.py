@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge.comparison import side_by_side
 from halo_forge.comparison.gate import Candidate, GateOutcome, Rule
-from support.comparing import result
+from support.results.comparing import result
 
 FEW_TEST_PROBLEMS, MANY = 4, 128  # samples of each problem
 

@@ -15,7 +15,7 @@ from halo_forge.report.files.comparison_formats import to_json
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.report.view.site import Site
-from support.harbor import SECRET, write_job
+from support.results.harbor import SECRET, write_job
 
 
 def test_the_score_is_shown_with_and_without_lost_trials(tmp_path: Path) -> None:

@@ -18,8 +18,8 @@ from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.html import to_html
 from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.results.schema import Result
-from support.comparing import RUN, changed, result, write_result
-from support.storing import judged_line
+from support.results.comparing import RUN, changed, result, write_result
+from support.runs.storing import judged_line
 
 
 def cell(model: str, benchmark: str, passed: int, *, total: int = 40, run: Any = None, **keys: Any) -> Result:

@@ -12,7 +12,7 @@ from halo_forge.comparison.entry import side_by_side
 from halo_forge.experiments.contenders import StoredResult
 from halo_forge.report.content.comparison_text import headline
 from halo_forge.results.schema import Result
-from support.comparing import RUN, changed, result
+from support.results.comparing import RUN, changed, result
 
 
 def agent(name: str, ending: str, context: int | None = 32_768, longest: int = 30_000, **limits: Any) -> Result:

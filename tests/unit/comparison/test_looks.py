@@ -10,7 +10,7 @@ import pytest
 from scipy.stats import binom
 
 from halo_forge.comparison.interim import Conclusion, Look, Question, examine, fewest_problems, plan_looks
-from support.deciding import drawn, last_look
+from support.results.deciding import drawn, last_look
 
 MARGIN = 0.03
 

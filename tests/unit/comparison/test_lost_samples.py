@@ -11,8 +11,8 @@ import halo_forge as hf
 from halo_forge.comparison.build import paired
 from halo_forge.experiments.contenders import StoredResult
 from halo_forge.results.schema import Result
-from support.comparing import RUN, changed, result
-from support.harbor import write_job
+from support.results.comparing import RUN, changed, result
+from support.results.harbor import write_job
 
 
 def losing(name: str, pairs: list[tuple[int, int]], samples: int, *, names_them: bool = True) -> Result:

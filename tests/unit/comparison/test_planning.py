@@ -15,7 +15,7 @@ from halo_forge.comparison.margin import margin_interval
 from halo_forge.comparison.power import differing, power
 from halo_forge.comparison.statistics import difference, widen_interval
 from halo_forge.comparison.types import Method
-from support.comparing import differing_by, grouped_in_twos
+from support.results.comparing import differing_by, grouped_in_twos
 
 GAPS = [0.5, 0.25, 0.0, -0.25] * 10
 

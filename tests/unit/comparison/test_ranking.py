@@ -15,7 +15,7 @@ from halo_forge.errors import UserError
 from halo_forge.metrics import mean_over_sets, mean_pass_at_k
 from halo_forge.report.content.ranking_text import table_order
 from halo_forge.report.files.comparison_formats import to_json
-from support.comparing import changed, result, write_result
+from support.results.comparing import changed, result, write_result
 
 
 def passing(count: int, total: int = 20) -> list[tuple[int, int]]:

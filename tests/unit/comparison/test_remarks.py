@@ -13,7 +13,7 @@ from halo_forge.results.caveats.finding import VISIBLE_TESTS
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.types import Caveat
-from support.comparing import RUN, changed, result
+from support.results.comparing import RUN, changed, result
 
 OWN_RUN = RUN | {"halo_forge": "2.0"}
 

@@ -17,7 +17,7 @@ from halo_forge.report.terminal import decision as decision_text
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
-from support.comparing import changed, write_result
+from support.results.comparing import changed, write_result
 from unit.comparison.test_leaderboard import GRID, board_of, cell
 
 

@@ -11,7 +11,7 @@ import pytest
 from halo_forge.experiments import check
 from halo_forge.runs import child
 from halo_forge.types.events import Listener
-from support.run_folder import folder, shared_self_tests
+from support.runs.run_folder import folder, shared_self_tests
 
 __all__ = ["folder", "shared_self_tests"]
 

@@ -28,8 +28,8 @@ from halo_forge.models.base import ModelInfo
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.types.events import Event, Listener, Note, Planned, Progress
-from support.comparing import RUN, write_result
-from support.running import Events, FakeEngine, write_problems
+from support.results.comparing import RUN, write_result
+from support.runs.running import Events, FakeEngine, write_problems
 
 
 @pytest.fixture(autouse=True)

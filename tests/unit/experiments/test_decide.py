@@ -45,9 +45,9 @@ from halo_forge.types.episode import Step
 from halo_forge.types.events import Event, Finished, Planned, Progress
 from halo_forge.types.plan import DryRun
 from halo_forge.version import JUDGE_REVISION
-from support.comparing import changed, result
-from support.rafting import asked
-from support.running import (
+from support.results.comparing import changed, result
+from support.results.rafting import asked
+from support.runs.running import (
     NO_CODE,
     RIGHT,
     UNJUDGEABLE,
@@ -65,8 +65,8 @@ from support.running import (
     write_lines,
     write_problems,
 )
-from support.serving import Act, Body, delta, prompt_of, serving, stream
-from support.writer import Writer
+from support.servers.serving import Act, Body, delta, prompt_of, serving, stream
+from support.servers.writer import Writer
 
 IDS = "abcdefgh"
 NOT_USED = "is of another server, has other weights or settings, or is damaged, and is not used"

@@ -1,4 +1,4 @@
-"""No history of commands lets stored work stand in for other inputs. See `support.state_machine`."""
+"""No history of commands lets stored work stand in for other inputs. See `support.runs.state_machine`."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import datetime
 
 import pytest
 
-from support.serving import serving
-from support.state_machine import History, Model
+from support.runs.state_machine import History, Model
+from support.servers.serving import serving
 
 pytestmark = [pytest.mark.usefixtures("calls"), pytest.mark.slow, pytest.mark.extended]
 

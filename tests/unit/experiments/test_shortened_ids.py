@@ -20,7 +20,7 @@ from halo_forge.results.reading.inspecting import samples_of
 from halo_forge.training.exporting.sources import load_sources
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.raft import summary
-from support.running import NO_CODE, RIGHT, Events, read_json, run, write_answers, write_problems
+from support.runs.running import NO_CODE, RIGHT, Events, read_json, run, write_answers, write_problems
 
 SHORT = [f"~/{letter}" for letter in "abcdefgh"]
 

@@ -23,7 +23,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.store.files import lock, unlock
 from halo_forge.types.events import Finished, Planned, Progress, Waiting, ignore
 from halo_forge.version import PROMPT_REVISION
-from support.running import (
+from support.runs.running import (
     NO_CODE,
     RIGHT,
     UNJUDGEABLE,
@@ -41,7 +41,7 @@ from support.running import (
     write_lines,
     write_problems,
 )
-from support.serving import serving
+from support.servers.serving import serving
 
 M, BAD = "scripted:m.jsonl", "scripted:bad.jsonl"
 

@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.experiments.suite_file import Suite, read_settings, read_suite
-from support.running import Events
+from support.runs.running import Events
 
 BOTH = 'models = ["a.gguf", "b.gguf"]\nbenchmarks = ["demo"]\n'
 

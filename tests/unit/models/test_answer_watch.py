@@ -6,7 +6,7 @@ import pytest
 
 from halo_forge.models.decoding.answer_watch import AnswerWatch
 from halo_forge.types.thinking import MARKS, Marks
-from support.writer import prose
+from support.servers.writer import prose
 
 
 def is_ended(text: str, *, is_completion: bool = False) -> bool:

@@ -12,7 +12,7 @@ import pytest
 from halo_forge.errors import EngineError, EngineUnfit, UserError
 from halo_forge.models.hardware.cards import card_variables, check_launcher
 from halo_forge.models.messages import Prompt, Request
-from support.delayed_engine import delayed_replicas, install
+from support.models.delayed_engine import delayed_replicas, install
 
 NEVER = threading.Event()
 

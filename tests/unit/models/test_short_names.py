@@ -15,7 +15,7 @@ from halo_forge.models.remote.discovery.listed_prices import published_prices
 from halo_forge.models.remote.keys import Recipient, check_keys
 from halo_forge.models.remote.services import SERVICES
 from halo_forge.models.remote.spelling import spelling_advice
-from support.local_ollama import Model, Ollama
+from support.servers.local_ollama import Model, Ollama
 
 OPENAI, ANTHROPIC = "https://api.openai.com/v1#m", "https://api.anthropic.com/v1#m"
 

@@ -10,8 +10,8 @@ import pytest
 
 from halo_forge.answers.protocols import find_protocol
 from halo_forge.types import Language, Problem, PromptStyle
-from support.asking import ask
-from support.serving import Act, Body, serving
+from support.servers.asking import ask
+from support.servers.serving import Act, Body, serving
 
 FUNCTION = Problem("p", 'def f():\n    """Seven."""\n', Language.PYTHON, entry_point="f", prompt_is_code=True)
 WHOLE = f"{FUNCTION.prompt}    seven = 7\n    return seven\n\ndef g():\n"

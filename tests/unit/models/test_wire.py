@@ -17,9 +17,9 @@ from pydantic import TypeAdapter
 
 from halo_forge.models.base import capabilities
 from halo_forge.solvers.agent.solver import check_conversation
-from support.agents import bash, is_probe, said, step_number
-from support.loops import TOOLS, ending, play_on, server_engine
-from support.serving import Act, Body, delta, error, serving, stream
+from support.episodes.agents import bash, is_probe, said, step_number
+from support.episodes.loops import TOOLS, ending, play_on, server_engine
+from support.servers.serving import Act, Body, delta, error, serving, stream
 
 CLAUDE = {"/v1/models": {"data": [{"type": "model", "id": "tiny", "display_name": "Claude"}]}}
 OLLAMA = {"/api/version": {"version": "0.33.0"}}

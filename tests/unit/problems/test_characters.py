@@ -12,7 +12,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.records.characters import escape_invalid_characters
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, SampleForm
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges, missing_tools
+from support.judge.judging import Judges, missing_tools
 
 GOOD: dict[str, Any] = {"id": "good", "prompt": "p", "language": "python", "tests": "assert f() == 1\n"}
 

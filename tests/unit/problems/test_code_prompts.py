@@ -12,7 +12,7 @@ from halo_forge.types import (
     Language,
     Problem,
 )
-from support.problem_files import fault, write
+from support.problems.problem_files import fault, write
 
 TESTS = {"tests": "assert f(1) == 1", "entry_point": "f"}
 CUT_OFF = "import os\n\nclass A:\n    def f(self):\n        return os.path.join("

@@ -22,7 +22,7 @@ from halo_forge.problems.records.pickles import plain_data
 from halo_forge.problems.rows import has_tests, read_row, row_of
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Language, LimitOverrides, Outcome
-from support.problem_files import write
+from support.problems.problem_files import write
 
 Row = dict[str, Any]
 J = json.dumps

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.problems import load_problems
-from support.running import refusal
+from support.runs.running import refusal
 
 TESTS = "from solution import f\nassert f() == 1\n"
 ROW = {"prompt": "Write f().", "tests": TESTS}

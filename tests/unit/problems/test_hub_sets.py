@@ -22,7 +22,7 @@ from halo_forge.problems.selection import Selection
 from halo_forge.problems.sets.benchmarks import BENCHMARKS
 from halo_forge.problems.storage.hub import HubSet
 from halo_forge.types import Language, TestStyle
-from support.loopback_hub import REVISION, Trouble, hub_with
+from support.servers.loopback_hub import REVISION, Trouble, hub_with
 
 pytestmark = pytest.mark.slow  # a hub
 

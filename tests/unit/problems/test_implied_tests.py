@@ -9,8 +9,8 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.rows import read_row
 from halo_forge.types import Language, Limits, Sample
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
-from support.problem_files import fault, write
+from support.judge.judging import Judges
+from support.problems.problem_files import fault, write
 
 ASKS = "Write a function same(x)."
 CALLS = [

@@ -26,7 +26,7 @@ from halo_forge.types import (
     SamplingOverrides,
     TestStyle,
 )
-from support.problem_files import fault, write
+from support.problems.problem_files import fault, write
 
 CHECK = "def check(candidate):\n    assert candidate(1) == 2\n"
 

@@ -18,7 +18,7 @@ from halo_forge.errors import ProblemFileError
 from halo_forge.problems import base, load_problems, spill
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Problem
-from support.problem_files import write
+from support.problems.problem_files import write
 
 SIZE = 100_000
 ROWS: list[dict[str, Any]] = [

@@ -11,7 +11,7 @@ import pytest
 import halo_forge as hf
 from halo_forge.problems import load_problems
 from halo_forge.types import Problem
-from support.running import write_lines
+from support.runs.running import write_lines
 
 SKIPPING = [{"args": {"a": 4, "b": 2}, "expected": 8}, {"args": {"c": 3, "a": 4}, "expected": 7, "tolerance": 0.1}]
 HELPER = "\n\ndef is_odd(n):\n    return n % 2 == 1\n"

@@ -19,7 +19,7 @@ from halo_forge.problems.checks.fingerprints import Fingerprint
 from halo_forge.problems.rows import read_row
 from halo_forge.problems.storage import prepared
 from halo_forge.runs.resuming.digests import verdict_digest
-from support.running import write_lines
+from support.runs.running import write_lines
 
 FORMATS = sorted(path for path in (Path(__file__).parents[2] / "golden/formats").rglob("*.jsonl"))
 

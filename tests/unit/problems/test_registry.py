@@ -14,7 +14,7 @@ from halo_forge.types import (
     Problem,
     TestStyle,
 )
-from support.problem_files import fault, write
+from support.problems.problem_files import fault, write
 
 
 class TestNames:

@@ -9,7 +9,7 @@ import pytest
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
-from support.problem_files import write
+from support.problems.problem_files import write
 
 DATES = ("2024-07-31T19:30:00", "2024-08-01T00:00:00", "2025-01-31T19:30:00", "2025-02-01T00:00:00")
 

@@ -10,7 +10,7 @@ import pytest
 from halo_forge.problems import load_problems
 from halo_forge.problems.jsonl import ProblemRecord
 from halo_forge.types import Caveat
-from support.problem_files import write
+from support.problems.problem_files import write
 
 SUM = {"prompt": "Print the sum.", "language": "c"}
 UNTESTED = "no tests: every answer that compiles passes"

@@ -19,7 +19,7 @@ from halo_forge.results.schema import Result
 from halo_forge.runs.session.counts import Counts
 from halo_forge.types import Caveat, Sample
 from halo_forge.types.episode import Ending, EpisodeProgress
-from support.comparing import changed, discordant, result
+from support.results.comparing import changed, discordant, result
 
 RED = "\x1b[1;31m"
 CAVEATS = [

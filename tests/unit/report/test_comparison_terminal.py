@@ -17,7 +17,7 @@ from halo_forge.report.content.comparison_text import against_baseline, headline
 from halo_forge.report.content.numbers import format_bound, format_p, format_points
 from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal.comparison import render
-from support.comparing import changed, discordant, result, write_result
+from support.results.comparing import changed, discordant, result, write_result
 
 
 def shown(comparison: Comparison, width: int) -> list[str]:

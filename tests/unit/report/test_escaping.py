@@ -21,7 +21,7 @@ from halo_forge.report.terminal.console import TextConsole
 from halo_forge.report.terminal.result import plain_table
 from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.types import Estimate
-from support.comparing import discordant, result
+from support.results.comparing import discordant, result
 
 NAMES = [
     "dp[i]",

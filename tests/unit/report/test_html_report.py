@@ -29,8 +29,8 @@ from halo_forge.results.reading.companion_files import ResultEvidence, StoredAns
 from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject, Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
-from support.comparing import changed, discordant, result
-from support.reporting import HOSTILE, Structure
+from support.results.comparing import changed, discordant, result
+from support.results.reporting import HOSTILE, Structure
 
 PAIRS = [(4, 1), (4, 0), (4, 4)]
 

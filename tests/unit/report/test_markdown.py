@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from halo_forge.report.html.markdown import Tree, tree_of, with_trees
-from support.reporting import HOSTILE_MARKDOWN
+from support.results.reporting import HOSTILE_MARKDOWN
 
 PIECES = [
     "a",

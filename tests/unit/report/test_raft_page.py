@@ -24,8 +24,16 @@ from halo_forge.report.terminal.raft import render
 from halo_forge.results.raft_run import UNLIKE, read_run
 from halo_forge.training.raft.page import write_raft_page
 from halo_forge.types import Estimate, JSONObject
-from support.raft_summaries import SUMMARY, of_one_cycle, summary, untested, with_sham, without_dev, without_sham
-from support.reporting import HOSTILE, Structure, halo_forge
+from support.results.raft_summaries import (
+    SUMMARY,
+    of_one_cycle,
+    summary,
+    untested,
+    with_sham,
+    without_dev,
+    without_sham,
+)
+from support.results.reporting import HOSTILE, Structure, halo_forge
 
 
 def page_of(data: JSONObject) -> str:

@@ -14,7 +14,7 @@ from halo_forge.report.content.raft_text import difference_in_words, headroom, s
 from halo_forge.report.terminal.raft import render
 from halo_forge.results.raft_run import PairedDifference, is_summary, read_run
 from halo_forge.types import JSONObject
-from support.raft_summaries import of_one_cycle, summary, untested, with_sham, without_dev, without_sham
+from support.results.raft_summaries import of_one_cycle, summary, untested, with_sham, without_dev, without_sham
 
 
 def shown(data: JSONObject, width: int = 200) -> str:

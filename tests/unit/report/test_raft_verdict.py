@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge.report.content.raft_text import sentences, verdict_sentence, warning_lines
 from halo_forge.results.raft_run import BETTER, GAIN, OVER_SHAM, UNDECIDED, WORSE, read_run
-from support.raft_summaries import summary
+from support.results.raft_summaries import summary
 
 
 def further(prompts: str, value: float, verdict: str) -> dict[str, Any]:

@@ -17,8 +17,8 @@ from halo_forge.report.files.table_formats import to_markdown
 from halo_forge.report.terminal.comparison import render
 from halo_forge.results.schema import Result
 from halo_forge.types.caveat_kinds import Severity
-from support.comparing import RUN, changed, result, write_result
-from support.harbor import write_job
+from support.results.comparing import RUN, changed, result, write_result
+from support.results.harbor import write_job
 
 
 def model(name: str, passed: int, **keys: Any) -> Result:

@@ -22,8 +22,8 @@ from halo_forge.report.terminal.console import TextConsole
 from halo_forge.results.raft_run import read_run
 from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.types import Caveat
-from support.comparing import RUN, changed, discordant, result
-from support.raft_summaries import summary
+from support.results.comparing import RUN, changed, discordant, result
+from support.results.raft_summaries import summary
 
 CUT = Caveat("cut_off", "3 samples were cut off", "allow more", 2, 3)
 GOOD, BAD = discordant(12, 0, 4)

@@ -14,7 +14,7 @@ from halo_forge.results.reading.inspecting import ProblemSamples
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
-from support.comparing import result
+from support.results.comparing import result
 
 
 def steps_of(commands: str) -> list[Step]:

@@ -38,7 +38,7 @@ from halo_forge.types import (
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.types.project import Instance, Project, Tree
 from halo_forge.types.verdict import ErrorCause
-from support.running import RESUME
+from support.runs.running import RESUME
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
 RUN = {"model": {"name": "m"}, "problems": {"name": "p", "languages": ["cpp"]}, "sandbox": {"tier": "strict"}}

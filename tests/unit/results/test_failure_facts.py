@@ -22,7 +22,7 @@ from halo_forge.types.project import Instance
 from halo_forge.verifiers.base import shorten
 from halo_forge.verifiers.frameworks.messages import failure_details
 from halo_forge.verifiers.frameworks.reports import Status, TestResult
-from support.agents import FIX, project
+from support.episodes.agents import FIX, project
 
 PASSED = Verdict("p", 0, Outcome.ACCEPTED, True)
 

@@ -13,7 +13,7 @@ from halo_forge.results import load_results
 from halo_forge.results.reading.companion_files import evidence_of
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.types import JSONObject
-from support.comparing import write_result
+from support.results.comparing import write_result
 
 PAIRS = [(4, 1), (4, 3)]
 PUBLISHED = {

@@ -24,7 +24,7 @@ from halo_forge.results.tries import AfterTries
 from halo_forge.store import RunStore
 from halo_forge.types import Feedback, Language, Outcome, Problem
 from halo_forge.types.episode import AgentFormat, Ending, Episode
-from support.storing import IDENTITY, TIMES, judge, sample
+from support.runs.storing import IDENTITY, TIMES, judge, sample
 
 # The second try of "q" has no verdict, so it is estimated from that of "p".
 COUNTS = {"p": {"n": 1, "c": 0, "tries": {2: {"n": 1, "c": 1}}}, "q": {"n": 1, "c": 0}}

@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order, stage_id, stage_numbers
-from support.comparing import result
+from support.results.comparing import result
 
 BASE = "b" * 64
 

@@ -17,8 +17,8 @@ from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_files
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Language, Outcome, Problem
 from halo_forge.types.project import Instance
-from support.comparing import write_result
-from support.storing import sample, verdict
+from support.results.comparing import write_result
+from support.runs.storing import sample, verdict
 
 
 @pytest.mark.parametrize(("not_judged", "resolved"), [(0, 0), (1, 1)])

@@ -40,7 +40,7 @@ from halo_forge.types import (
 )
 from halo_forge.types.episode import Call, EpisodeProgress, Step
 from halo_forge.types.project import Project, Tree
-from support.storing import MADE, TIMES, files_in, judge, judged_line, sample, verdict
+from support.runs.storing import MADE, TIMES, files_in, judge, judged_line, sample, verdict
 
 PROBLEMS = {name: Problem(name, "Do it.", Language.PYTHON, tests="assert f()") for name in "pqrs"}
 RUN = {"model": {"name": "m"}, "problems": {"name": "set", "languages": ["python"]}, "samples": 2}

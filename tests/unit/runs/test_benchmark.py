@@ -16,8 +16,8 @@ from halo_forge.runs.session.pipeline import Pipeline, generate_missing, missing
 from halo_forge.store import GeneratedSample, RunStore, Times
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
+from support.models.scripts import ComputedScript
 from support.patience import SOON_S
-from support.scripts import ComputedScript
 
 PROBLEMS = tuple(Problem(f"p{n}", "say it", Language.PYTHON) for n in range(5))
 TIMES = Times(generation_started_at=1.0, generated_at=2.0)

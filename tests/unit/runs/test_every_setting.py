@@ -28,7 +28,7 @@ from halo_forge.store.record import RunRecord
 from halo_forge.training.spec import RaftSpec
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig
 from halo_forge.version import __version__
-from support.comparing import RUN, result
+from support.results.comparing import RUN, result
 
 # A switch or a control of sampling needs no entry here. Any other new setting does.
 OTHER_VALUES: dict[str, Any] = {

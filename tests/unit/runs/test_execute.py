@@ -28,8 +28,7 @@ from halo_forge.store.record import FORMAT
 from halo_forge.types import Prices
 from halo_forge.types.events import Done, Event, Finished, Planned, Progress, Waiting
 from halo_forge.version import __version__
-from support.machine import require_sandbox
-from support.running import (
+from support.runs.running import (
     NO_CODE,
     RESUME,
     RIGHT,
@@ -51,6 +50,7 @@ from support.running import (
     write_lines,
     write_problems,
 )
+from support.system.machine import require_sandbox
 
 pytestmark = pytest.mark.usefixtures("folder")
 ENGINE = "engine scripted"

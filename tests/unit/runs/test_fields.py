@@ -19,7 +19,7 @@ from halo_forge.errors import pip_install
 from halo_forge.runs import fields
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types import Language, Limits, Problem, PromptStyle
-from support.running import refusal
+from support.runs.running import refusal
 
 GAP = Problem("gap", "x = ", Language.PYTHON, suffix="\n", solution="1\n")
 

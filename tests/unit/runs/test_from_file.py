@@ -24,8 +24,8 @@ from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Event, Progress
 from halo_forge.types.plan import EnginePlan, RunPlan
-from support.agents import project
-from support.running import (
+from support.episodes.agents import project
+from support.runs.running import (
     RIGHT,
     UNJUDGEABLE,
     WRONG,

@@ -11,7 +11,7 @@ from halo_forge.errors import UserError
 from halo_forge.runs.child import _killed_error, call_in_child, execute_in_child
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.types.events import Event, Finished, Progress
-from support.running import NO_CODE, RIGHT, Events, passes, spec
+from support.runs.running import NO_CODE, RIGHT, Events, passes, spec
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -6,7 +6,7 @@ import pytest
 
 from halo_forge import Judge
 from halo_forge.judge import client
-from support.running import RIGHT, WRONG, passes, problem, run, write_problems
+from support.runs.running import RIGHT, WRONG, passes, problem, run, write_problems
 
 pytestmark = [pytest.mark.usefixtures("folder"), pytest.mark.slow]
 

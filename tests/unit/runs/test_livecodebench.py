@@ -20,9 +20,9 @@ from halo_forge.training.spec import FullSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import ignore
 from halo_forge.verifiers.python.in_function import in_function
-from support.running import plan, refusal, run, write_lines
-from support.serving import Act, Body, error, serving
-from support.writer import Writer, prose
+from support.runs.running import plan, refusal, run, write_lines
+from support.servers.serving import Act, Body, error, serving
+from support.servers.writer import Writer, prose
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -25,8 +25,8 @@ from halo_forge.training.sft.data import as_problem_set
 from halo_forge.training.sft.execute import _data_hash
 from halo_forge.types import Limits
 from halo_forge.types.rows import CallRow, ProjectRow, RunRow
-from support.problem_files import fault
-from support.running import Events, passes, run, spec, write_answers, write_lines
+from support.problems.problem_files import fault
+from support.runs.running import Events, passes, run, spec, write_answers, write_lines
 
 pytestmark = pytest.mark.usefixtures("folder")
 

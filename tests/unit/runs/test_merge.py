@@ -23,7 +23,7 @@ from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Caveat, Problem
 from halo_forge.types.events import Event, Finished, Progress
-from support.running import (
+from support.runs.running import (
     NO_CODE,
     RIGHT,
     Events,

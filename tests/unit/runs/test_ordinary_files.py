@@ -27,7 +27,7 @@ from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.types import Language, Problem
 from halo_forge.types.events import Note, ignore
 from halo_forge.types.plan import DryRun
-from support.running import read_json, read_lines, run, write_answers, write_lines, write_problems
+from support.runs.running import read_json, read_lines, run, write_answers, write_lines, write_problems
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -23,8 +23,8 @@ from halo_forge.runs.dry_run import dry_run
 from halo_forge.solvers.naming import hint_for
 from halo_forge.types import Language, Limits
 from halo_forge.verifiers.python.harness import with_harness
-from support.commit_tasks import needs
-from support.running import Events, change_problems, passes, refusal, run, spec, write_answers, write_lines
+from support.problems.commit_tasks import needs
+from support.runs.running import Events, change_problems, passes, refusal, run, spec, write_answers, write_lines
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -12,7 +12,17 @@ import pytest
 from halo_forge.problems import load_problems
 from halo_forge.problems.records.code_prompts import requested_unknown_language
 from halo_forge.results.schema import Result
-from support.running import RIGHT, WRONG, change_problems, passes, problem, refusal, run, write_answers, write_lines
+from support.runs.running import (
+    RIGHT,
+    WRONG,
+    change_problems,
+    passes,
+    problem,
+    refusal,
+    run,
+    write_answers,
+    write_lines,
+)
 
 pytestmark = pytest.mark.usefixtures("folder")
 

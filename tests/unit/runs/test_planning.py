@@ -22,7 +22,7 @@ from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Feedback, Language, Prices, Problem, SampleKeys, SamplingOverrides
 from halo_forge.types.episode import AgentFormat
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan, Typical
-from support.running import (
+from support.runs.running import (
     NO_CODE,
     RIGHT,
     change_problems,

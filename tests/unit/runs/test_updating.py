@@ -18,8 +18,8 @@ from halo_forge.runs.execute import execute
 from halo_forge.runs.updating import update_spec
 from halo_forge.store import files as disk
 from halo_forge.types.events import ignore
-from support.running import RIGHT, WRONG, read_json, refusal, run, write_answers, write_problems
-from support.serving import Act, Body, answer, error, prompt_of, serving
+from support.runs.running import RIGHT, WRONG, read_json, refusal, run, write_answers, write_problems
+from support.servers.serving import Act, Body, answer, error, prompt_of, serving
 
 pytestmark = pytest.mark.usefixtures("folder")
 

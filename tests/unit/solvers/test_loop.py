@@ -18,7 +18,7 @@ from halo_forge.types import FinishReason, Prices, Sample
 from halo_forge.types.episode import AgentFormat, Call, Episode, Step
 from halo_forge.types.thinking import HARMONY
 from halo_forge.types.usage import Usage
-from support.loops import TASK, TEXT, TOOLS, ending, play, reply
+from support.episodes.loops import TASK, TEXT, TOOLS, ending, play, reply
 
 BROKEN = reply(broken_call="It is broken.")
 DOWN = reply(finish_reason=FinishReason.ERROR, error="the server is down")

@@ -12,7 +12,7 @@ from halo_forge.errors import UserError
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.mini import read_config
 from halo_forge.types.episode import AgentFormat
-from support.loops import ending, play, reply
+from support.episodes.loops import ending, play, reply
 
 LINE = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 

@@ -20,10 +20,10 @@ from halo_forge.solvers.agent.solver import check_conversation
 from halo_forge.solvers.episodes.parallel import ParallelEpisodes
 from halo_forge.solvers.episodes.watching import CacheWatch, stop_if_all_refused
 from halo_forge.types import FinishReason, Language, Problem, Sample, Turn
-from support.agents import bash, call, is_probe, said, scripted, step_number
-from support.asking import HASTY, PROBLEM, ask
-from support.loops import TEXT, TOOLS, agent_in, ending, play_on, reply, server_engine
-from support.serving import Act, Body, End, delta, error, right, serving, stream
+from support.episodes.agents import bash, call, is_probe, said, scripted, step_number
+from support.episodes.loops import TEXT, TOOLS, agent_in, ending, play_on, reply, server_engine
+from support.servers.asking import HASTY, PROBLEM, ask
+from support.servers.serving import Act, Body, End, delta, error, right, serving, stream
 
 QUICK = replace(HASTY, max_outage_s=0.3, max_attempts=RetryPolicy(0).max_attempts)
 FIX = "fix"

@@ -20,9 +20,9 @@ from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.episodes.request_queue import RequestQueue
 from halo_forge.types import Prices
 from halo_forge.types.episode import AgentFormat
-from support.asking import HASTY
-from support.loops import TOOLS
-from support.serving import Act, Body, answer, serving
+from support.episodes.loops import TOOLS
+from support.servers.asking import HASTY
+from support.servers.serving import Act, Body, answer, serving
 
 
 def test_engines_know_nothing_of_agents() -> None:

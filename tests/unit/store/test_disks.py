@@ -18,7 +18,7 @@ from halo_forge.store import (
     read_samples_file,
 )
 from halo_forge.store.files import atomic_write, back_up, backup_path, is_locked, scratch_folder, store_errors
-from support.storing import IDENTITY, MADE, files_in, judge, output, run_python, sample
+from support.runs.storing import IDENTITY, MADE, files_in, judge, output, run_python, sample
 
 __all__ = ["output"]  # fixtures
 

@@ -15,7 +15,7 @@ from halo_forge.store.lines import decode_line, encode_generated
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Language, Problem
 from halo_forge.types.episode import Call, EpisodeProgress, Step
-from support.storing import MADE, judged_line, sample
+from support.runs.storing import MADE, judged_line, sample
 
 PROBLEM = Problem("p", "Do it.", Language.BASH)
 ASKED = Step("first", (Call("", "ls"),), n_tokens=3)

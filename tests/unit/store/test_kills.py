@@ -22,7 +22,7 @@ from halo_forge.store import (
 )
 from halo_forge.store.lines import encode_generated
 from halo_forge.types import Outcome, SampleKey
-from support.storing import (
+from support.runs.storing import (
     IDENTITY,
     MADE,
     files_in,

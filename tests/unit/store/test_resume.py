@@ -18,7 +18,7 @@ from halo_forge.store import (
 )
 from halo_forge.store.lines import encode_generated
 from halo_forge.types import Outcome
-from support.storing import (
+from support.runs.storing import (
     IDENTITY,
     MADE,
     files_in,

@@ -23,7 +23,7 @@ from halo_forge.store.steps import StepLog
 from halo_forge.store.tries import read_tries, with_histories
 from halo_forge.types import Feedback, FinishReason, Language, Outcome, Prices, Problem, Sample, Turn, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
-from support.storing import MADE, TIMES, judge, sample, verdict
+from support.runs.storing import MADE, TIMES, judge, sample, verdict
 
 PROBLEM = Problem("p", "Do it.", Language.BASH)
 IDENTITY = {"problems": {"hashes": {"p": PROBLEM.hash}}}

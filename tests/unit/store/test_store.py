@@ -23,7 +23,18 @@ from halo_forge.store.steps import StepLog, decode_step
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Episode, Step
 from halo_forge.version import JUDGE_REVISION
-from support.storing import IDENTITY, MADE, TIMES, files_in, judge, judged_line, output, run_python, sample, verdict
+from support.runs.storing import (
+    IDENTITY,
+    MADE,
+    TIMES,
+    files_in,
+    judge,
+    judged_line,
+    output,
+    run_python,
+    sample,
+    verdict,
+)
 
 __all__ = ["output"]  # fixtures
 

@@ -13,7 +13,7 @@ import pytest
 
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import clones
-from support.instances import commit_files, git
+from support.problems.instances import commit_files, git
 
 NAME = "acme/shapes"
 

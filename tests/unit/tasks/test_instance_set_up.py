@@ -20,8 +20,8 @@ from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
 from halo_forge.types.events import Event, Note, ignore
 from halo_forge.types.project import Instance
 from halo_forge.verifiers.config import JudgeConfig
-from support.https import FileServer, serving_files
-from support.instances import REPOSITORY, commit_files
+from support.problems.instances import REPOSITORY, commit_files
+from support.servers.https import FileServer, serving_files
 
 INSTANCE = Instance("acme__shapes-1", REPOSITORY, "0" * 40, "gold", "", ("a",), ("b",), "", "1.0")
 PINS = Pins("3.9.20", (("numpy", "1.0"),), (("qt", "5.9"),), (("six", "1.0"),), is_trusted=True)

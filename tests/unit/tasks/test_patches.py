@@ -19,7 +19,7 @@ from halo_forge.tasks.project.task import patch_rules
 from halo_forge.types import Answer, Limits
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext
-from support.instances import commit_files, git
+from support.problems.instances import commit_files, git
 
 FILES = {".gitignore": b"build/\n*.log\n", "src/a.py": b"a = 1\n", "src/data/b.txt": b"b\n", "z.py": b"z = 1\n"}
 ANY_PATH = tuple("/".join("*" * depth) for depth in range(1, 5))

@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.errors import UserError
 from halo_forge.tasks.dependencies.python.environment import named_environment
-from support.commit_tasks import needs
+from support.problems.commit_tasks import needs
 
 
 @pytest.fixture(autouse=True)

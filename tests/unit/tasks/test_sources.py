@@ -10,8 +10,8 @@ import pytest
 
 from halo_forge.tasks.swe_bench import archives, clones
 from halo_forge.tasks.swe_bench.sources import Sources
-from support.https import FileServer, serving_files
-from support.instances import REPOSITORY, commit_files, commit_submodule
+from support.problems.instances import REPOSITORY, commit_files, commit_submodule
+from support.servers.https import FileServer, serving_files
 
 ARCHIVE = b"the sources of a library"
 PINNING = {"setup.py": f"SHA256 = {hashlib.sha256(ARCHIVE).hexdigest()!r}\n"}

@@ -23,7 +23,7 @@ from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shorten
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages, conda_names
 from halo_forge.types import Language, Problem
 from halo_forge.types.project import Instance
-from support.instances import commit_files, prediction
+from support.problems.instances import commit_files, prediction
 
 RECORD = {
     "instance_id": "acme__shapes-1",

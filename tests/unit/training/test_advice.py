@@ -23,7 +23,7 @@ from halo_forge.types import FinishReason, Language, Outcome, Problem, SamplingO
 from halo_forge.types.episode import AgentFormat, Ending, Episode, Step
 from halo_forge.types.events import Note
 from halo_forge.types.project import Project, Tree
-from support.rafting import ACCEPTED, WRONG, asked, candidate
+from support.results.rafting import ACCEPTED, WRONG, asked, candidate
 
 PLAN = Plan("m", Path("base"), "p", None, None, ("a",), (), (), (), (), 1, Sampling(4, 0.8), Sampling(2, 0.7))
 

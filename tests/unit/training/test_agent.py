@@ -34,7 +34,7 @@ from halo_forge.training.split import Split, overlap, split
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
 from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.types.project import Commit, Instance, MaskedFunction, Project, Tree
-from support.rafting import ACCEPTED, WRONG, asked, candidate, problem
+from support.results.rafting import ACCEPTED, WRONG, asked, candidate, problem
 from unit.training.test_loop import PLAN
 
 

@@ -23,8 +23,8 @@ from halo_forge.training.raft.resume import check_resumable
 from halo_forge.training.spec import FullSpec
 from halo_forge.training.split import Split
 from halo_forge.types.events import Listener, ignore
-from support.rafting import QWEN3_8B, candidate
-from support.running import Events
+from support.results.rafting import QWEN3_8B, candidate
+from support.runs.running import Events
 
 
 def planned(root: Path, cards: int = 0, prompts: str = "composed", listener: Listener = ignore, **options: Any) -> Plan:

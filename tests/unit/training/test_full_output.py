@@ -19,7 +19,7 @@ from halo_forge.runs.session import publish
 from halo_forge.training.raft import execute
 from halo_forge.training.raft.plan import RunPaths
 from halo_forge.training.raft.preview import preview
-from support.raft_summaries import SUMMARY, summary
+from support.results.raft_summaries import SUMMARY, summary
 
 
 def request(folder: Path, **given: Any) -> FullOptions:

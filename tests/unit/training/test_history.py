@@ -32,7 +32,7 @@ from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, split
 from halo_forge.types import Language, Problem, PromptStyle, SampleForm
 from halo_forge.types.events import Event, ignore
-from support.rafting import problem
+from support.results.rafting import problem
 
 EARLIER = Path(__file__).parents[2] / "golden/earlier/d936599d"
 TASK = "Write a python function to find the 3 longest words of a sentence."

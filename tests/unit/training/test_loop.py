@@ -53,10 +53,10 @@ from halo_forge.training.raft.summary import _compare, _teacher_record, strict_c
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import Feedback, FinishReason, Outcome, PromptStyle
 from halo_forge.types.events import Finished, Listener, Note, NoteKind, ignore
-from support.comparing import write_result
-from support.rafting import WRONG, candidate, problem
-from support.running import RESUME, UNJUDGEABLE, Events, write_answers, write_lines, write_problems
-from support.running import problem as problem_row
+from support.results.comparing import write_result
+from support.results.rafting import WRONG, candidate, problem
+from support.runs.running import RESUME, UNJUDGEABLE, Events, write_answers, write_lines, write_problems
+from support.runs.running import problem as problem_row
 
 PLAN = Plan(
     "m",

@@ -15,7 +15,7 @@ from halo_forge.training.job import TrainSettings
 from halo_forge.training.machine.estimates import Work, estimate
 from halo_forge.training.machine.resources import DiskNeeds
 from halo_forge.training.micro_batches import Attempt, MemoryLimits, micro_batches, peak_tokens
-from support.rafting import QWEN3_8B
+from support.results.rafting import QWEN3_8B
 
 LENGTHS = st.lists(st.integers(2, 20_000), min_size=1, max_size=40).map(lambda found: sorted(found, reverse=True))
 

@@ -24,7 +24,7 @@ from halo_forge.training.raft.further_tests import other_tests
 from halo_forge.training.raft.plan import Plan, RunPaths, Sampling
 from halo_forge.types import Language, Problem
 from halo_forge.types.events import ignore
-from support.comparing import changed, result, write_result
+from support.results.comparing import changed, result, write_result
 
 OTHER = plan.TestSet("other.jsonl", "other-0a1b", ("x",), ("x",))
 PLAN = Plan("m", Path("base"), "p", None, None, ("a",), ("b",), (), (), (), 1, Sampling(4, 0.8), Sampling(2, 0.7))

@@ -36,9 +36,9 @@ from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.types import SampleKeys, SamplingOverrides
 from halo_forge.types.events import ignore
 from halo_forge.types.plan import Download, EnginePlan
-from support.comparing import write_result
-from support.rafting import FIGURES, QWEN3_8B
-from support.running import Events, refusal, write_problems
+from support.results.comparing import write_result
+from support.results.rafting import FIGURES, QWEN3_8B
+from support.runs.running import Events, refusal, write_problems
 from unit.training.test_agent import instance
 
 CHAT = SimpleNamespace(style="chat", thinking_marks=None)

@@ -9,7 +9,7 @@ from halo_forge.tasks.registry import open_verifier
 from halo_forge.training.examples.select import reward
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
-from support.judging import Judges
+from support.judge.judging import Judges
 
 CRASHES = (Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT, Outcome.MEMORY_LIMIT, Outcome.OUTPUT_LIMIT)
 GRADES = {

@@ -19,8 +19,8 @@ from halo_forge.training.raft.rounds import Rounds
 from halo_forge.training.raft.summary import cycle_figures
 from halo_forge.types import FinishReason
 from halo_forge.types.events import ignore
-from support.rafting import candidate
-from support.running import problem, write_lines
+from support.results.rafting import candidate
+from support.runs.running import problem, write_lines
 
 # What each sample prints. 1 is right.
 ANSWERS = {"easy": "11111111", "late": "00100000", "never": "00000000", "full": "00000000", "solved": "11111111"}

@@ -14,7 +14,7 @@ from halo_forge.comparison.statistics import sign_flip
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.raft_run import UNDECIDED
 from halo_forge.training.raft import summary
-from support.comparing import write_result
+from support.results.comparing import write_result
 
 
 @pytest.mark.parametrize("seed", range(4))

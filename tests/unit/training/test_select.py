@@ -16,7 +16,7 @@ from halo_forge.training.examples.select import (
     select_randomly,
 )
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn
-from support.rafting import WRONG, candidate
+from support.results.rafting import WRONG, candidate
 
 PYTHON = Problem("p", "", Language.PYTHON)
 BASE = "def f(x):\n    return x + 1\n"

@@ -21,7 +21,7 @@ from halo_forge.training.examples.select import (
 )
 from halo_forge.training.split import normalised, overlap, split
 from halo_forge.types import FinishReason, Language, Problem, Sample, Turn
-from support.rafting import WRONG, candidate, problem
+from support.results.rafting import WRONG, candidate, problem
 
 
 def text_of(sample: TrainingCandidate) -> str:

@@ -39,7 +39,7 @@ from halo_forge.training.sft.execute import (
 from halo_forge.training.spec import RaftSpec, SftSpec, weight_type
 from halo_forge.types import PromptStyle
 from halo_forge.types.events import Note, ignore
-from support.rafting import QWEN3_8B
+from support.results.rafting import QWEN3_8B
 
 PLAIN = {"model": "m", "data": "a.jsonl"}
 

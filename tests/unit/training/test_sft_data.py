@@ -32,8 +32,8 @@ from halo_forge.training.sft.rows import Columns, Row
 from halo_forge.training.spec import SftSpec
 from halo_forge.types import Language, Problem, PromptStyle
 from halo_forge.types.project import Project, Tree
-from support.rafting import candidate
-from support.running import write_lines
+from support.results.rafting import candidate
+from support.runs.running import write_lines
 
 END = 2  # <|im_end|> of the real tokenizer, and of the one here
 LONG = 10_000

@@ -15,7 +15,7 @@ from halo_forge.training.held_out import without_duplicates
 from halo_forge.training.split import Split, concept, overlap, split
 from halo_forge.types import Problem
 from halo_forge.types.events import Note, ignore
-from support.rafting import asked, problem
+from support.results.rafting import asked, problem
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -15,7 +15,7 @@ from halo_forge.training.raft.phase_specs import PhaseSpec, TrainingRunSpec
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.teacher import Teacher, for_teacher
 from halo_forge.types import Sample, thinking
-from support.rafting import candidate
+from support.results.rafting import candidate
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ from halo_forge.training.job import (
     read_figures,
 )
 from halo_forge.training.spec import LoraSettings
-from support.rafting import FIGURES, spoilt
+from support.results.rafting import FIGURES, spoilt
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.verdict import judge
-from support.precompiled import Recording
+from support.judge.precompiled import Recording
 
 BY_CASES = Problem("p", "", Language.JAVASCRIPT, cases=(Case("", "1\n"), Case("", "1\n")))
 BY_TESTS = Problem("p", "", Language.JAVASCRIPT, tests="const assert = require('assert');\nassert.equal(f(1), 2);\n")

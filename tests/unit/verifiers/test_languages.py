@@ -26,7 +26,7 @@ from halo_forge.verifiers.registry import DEFAULT_JUDGES, TOOLCHAINS, compiles_o
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, c_library
 from halo_forge.verifiers.toolchain_files import BuiltFile, ToolchainFiles
 from halo_forge.verifiers.tools.installed import Tool, find_tool
-from support.judging import missing_tools
+from support.judge.judging import missing_tools
 
 SPECS = [
     pytest.param(spec, id=f"{name}-{spec.language}") for name, specs in TOOLCHAINS.items() for spec in specs.values()

@@ -17,7 +17,7 @@ from halo_forge.types import Case, Framework, Language, Limits, Outcome, Problem
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.verifier import PythonVerifier
 from halo_forge.verifiers.tools.interpreter import Interpreter, find_interpreter
-from support.environments import add_installed, make_environment
+from support.judge.environments import add_installed, make_environment
 
 pytestmark = pytest.mark.slow  # real environments
 

@@ -13,7 +13,7 @@ from halo_forge.errors import ToolchainError
 from halo_forge.types import Case, Checker, Convention, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.special_judge import build, testlib
-from support.judging import Judges
+from support.judge.judging import Judges
 
 HEADER = b"enum { RIGHT };\n"
 CHECKER = Checker(Convention.TESTLIB, {"c.c": "#include <testlib.h>\nint main() { return RIGHT; }\n"}, "c.c")

@@ -23,7 +23,7 @@ from halo_forge.solvers.prompts import completion_text, stop_sequences
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.store.record import RunRecord
 from halo_forge.types import Language, Problem, PromptStyle, Sample, SampleForm
-from support.serving import Act, Body, answer, serving
+from support.servers.serving import Act, Body, answer, serving
 
 CODE = Problem("p", 'def f():\n    """One."""\n', Language.PYTHON, prompt_is_code=True, entry_point="f")
 WORDS = Problem("w", "Print 1.", Language.PYTHON)

@@ -18,7 +18,7 @@ from halo_forge.tasks.dependencies.python.declared import python_requirements
 from halo_forge.tasks.dependencies.python.installing import PythonInstallation
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types.project import Tree
-from support.commit_tasks import needs
+from support.problems.commit_tasks import needs
 
 PROJECT = '[project]\nname = "shop"\ndependencies = ["a"]\n'
 LOCKED = '[[package]]\nname = "a"\nversion = "1"\n'

@@ -15,7 +15,7 @@ from halo_forge.data.from_repo.commits.nearby import nearby_test_files
 from halo_forge.data.from_repo.commits.roles import is_generated
 from halo_forge.tasks.dependencies.python.declared import python_requirements
 from halo_forge.types.project import Roles, Tree
-from support.histories import commit, git
+from support.problems.histories import commit, git
 
 
 def tree_of(files: dict[str, str]) -> Tree:

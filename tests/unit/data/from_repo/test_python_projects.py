@@ -17,7 +17,7 @@ from halo_forge.data.from_repo.commits.runners.python_runner import python_runne
 from halo_forge.data.from_repo.history import History
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.types.project import Tree
-from support.histories import commit, git, write
+from support.problems.histories import commit, git, write
 
 CASE = "import unittest\nclass A(unittest.TestCase):\n    def test_a(self): pass\n"
 DJANGO = {"manage.py": "import django", "shop/tests.py": CASE}

@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge.tasks.dependencies.installed.releases import without_older_releases
 from halo_forge.types.project import Project, Tree
-from support.histories import write
+from support.problems.histories import write
 
 FIX = "return prices.filter(is_positive);\n"
 MANIFESTS = {

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from halo_forge.types import Anomaly, FinishReason, Language, Problem, Sample
-from support.asking import ask
-from support.serving import delta, serving, stream
+from support.servers.asking import ask
+from support.servers.serving import delta, serving, stream
 
 ADD = Problem("add", "Write add(a, b).", Language.PYTHON, tests="assert add(1, 2) == 3", entry_point="add")
 CODE = ["```python\n", "def add(a, b):\n", "    return a + b\n", "```", "\n"]

@@ -15,7 +15,7 @@ from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
 from halo_forge.models.remote.engine import OpenAIEngine
-from support.serving import Act, Body, serving
+from support.servers.serving import Act, Body, serving
 
 STEPS = [{"a": -0.5, "b": -1.5, "z": -9.0}, {"c": -0.1, "d": -3.0}]
 

@@ -15,9 +15,9 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.remote.connecting.address import Address
 from halo_forge.models.remote.connecting.credentials import Credentials, parse_headers
 from halo_forge.models.remote.engine import OpenAIEngine
-from support.https import serving_files
-from support.proxies import proxying
-from support.real_servers import free_port
+from support.servers.https import serving_files
+from support.servers.proxies import proxying
+from support.servers.real_servers import free_port
 
 
 @pytest.fixture(autouse=True)

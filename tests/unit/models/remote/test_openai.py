@@ -28,8 +28,8 @@ from halo_forge.types import (
     SampleForm,
     SamplingOverrides,
 )
-from support.serving import Act, Body, End, Server, answer, error, prompt_of, right, serving
-from support.thinking_forms import is_question
+from support.servers.serving import Act, Body, End, Server, answer, error, prompt_of, right, serving
+from support.servers.thinking_forms import is_question
 
 PROBLEM = Problem("p", "Say it.", Language.PYTHON)
 CODE = Problem("code", "def f():\n", Language.PYTHON, prompt_is_code=True)

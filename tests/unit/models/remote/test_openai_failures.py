@@ -8,8 +8,8 @@ import pytest
 
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.types import Anomaly, FinishReason
-from support.asking import HASTY, ask, problems
-from support.serving import Act, Body, End, answer, delta, error, prompt_of, right, serving, stream
+from support.servers.asking import HASTY, ask, problems
+from support.servers.serving import Act, Body, End, answer, delta, error, prompt_of, right, serving, stream
 
 
 def reply(text: str | None, finish: str | None, tokens: int = 7, **choice: object) -> Act:

@@ -17,8 +17,8 @@ from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample
-from support.asking import ask, problems
-from support.serving import Act, Body, End, Server, answer, error, serving
+from support.servers.asking import ask, problems
+from support.servers.serving import Act, Body, End, Server, answer, error, serving
 
 PROBLEMS = [Problem(f"p/{n}", f"Task {n}.", Language.PYTHON) for n in range(100)]
 SETTINGS = SamplingSettings(seed=1)

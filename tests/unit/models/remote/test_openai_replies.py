@@ -12,8 +12,8 @@ from halo_forge.answers.protocols import find_protocol
 from halo_forge.errors import ModelError
 from halo_forge.models.remote.discovery.model_names import is_other_model
 from halo_forge.types import Anomaly, FinishReason, PromptStyle, Sample
-from support.asking import CODE, PROBLEM, ask
-from support.serving import Act, Body, answer, delta, error, right, serving, stream
+from support.servers.asking import CODE, PROBLEM, ask
+from support.servers.serving import Act, Body, answer, delta, error, right, serving, stream
 
 
 def sample_of(act: Act, **options: Any) -> Sample:

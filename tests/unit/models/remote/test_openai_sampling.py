@@ -14,9 +14,9 @@ from halo_forge.models.remote.connecting.credentials import Credentials
 from halo_forge.models.remote.engine import OpenAIEngine, default_sampling
 from halo_forge.runs.fields import parse_request_fields
 from halo_forge.types import Anomaly
-from support.asking import ask
-from support.services import KEY, SERVICES, running
-from support.serving import Act, Body, answer, error, right, serving
+from support.servers.asking import ask
+from support.servers.services import KEY, SERVICES, running
+from support.servers.serving import Act, Body, answer, error, right, serving
 
 THOUGHTS = {
     "apart": {"content": "code", "reasoning_content": "hm"},

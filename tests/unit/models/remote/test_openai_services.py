@@ -16,8 +16,8 @@ from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SamplingOverrides
-from support.services import KEY, SERVICES, TEXT, Service, ServiceServer, running
-from support.serving import Act, Body, error
+from support.servers.services import KEY, SERVICES, TEXT, Service, ServiceServer, running
+from support.servers.serving import Act, Body, error
 
 pytestmark = pytest.mark.slow  # a server for each
 

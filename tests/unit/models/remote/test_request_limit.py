@@ -14,10 +14,10 @@ import pytest
 from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.types import FinishReason, Language, Problem, Sample
 from halo_forge.types.usage import Usage
-from support.asking import HASTY, ask
-from support.limited import REFUSALS, Limited, Noisy, task
-from support.running import RIGHT
-from support.serving import Act, Body, Server, delta, error, serving, stream
+from support.runs.running import RIGHT
+from support.servers.asking import HASTY, ask
+from support.servers.limited import REFUSALS, Limited, Noisy, task
+from support.servers.serving import Act, Body, Server, delta, error, serving, stream
 
 DEFAULT = {"max_tokens": 4096, "think_room": 32_768}
 FIRST_SEED = int(os.environ.get("FIRST_SEED", "0"))

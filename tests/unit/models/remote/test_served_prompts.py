@@ -10,7 +10,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.remote.connecting.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.types import PromptStyle
-from support.serving import Body, serving
+from support.servers.serving import Body, serving
 
 INFILLING = (
     "{{- if .Suffix }}<|fim_prefix|>{{ .Prompt }}<|fim_suffix|>{{ .Suffix }}<|fim_middle|>"

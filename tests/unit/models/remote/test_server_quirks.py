@@ -9,9 +9,9 @@ import pytest
 from halo_forge.models.prompts.token_healing import PROBE_TOKENS
 from halo_forge.results.caveats.answer_faults import AnswerFault, fault_of
 from halo_forge.types import Outcome, PromptStyle, Sample, Verdict
-from support.asking import CODE, PROBLEM, ask
-from support.serving import Act, Body, answer, delta, serving, stream
-from support.thinking_forms import is_question
+from support.servers.asking import CODE, PROBLEM, ask
+from support.servers.serving import Act, Body, answer, delta, serving, stream
+from support.servers.thinking_forms import is_question
 
 
 def listing(**card: object) -> dict[str, Body]:

@@ -19,7 +19,7 @@ from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.load_balancing import open_load_balancer
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample
-from support.serving import Act, Body, Server, answer, serving
+from support.servers.serving import Act, Body, Server, answer, serving
 
 pytestmark = pytest.mark.slow  # they wait until servers are given up
 

@@ -10,7 +10,7 @@ from openai.lib.streaming.chat import ChatCompletionStreamState
 from openai.types.chat import ChatCompletionChunk
 
 from halo_forge.models.remote.apis.reply import Choice, ReplyReader
-from support.serving import Body, delta
+from support.servers.serving import Body, delta
 
 LS, PWD = '{"command": "ls"}', '{"command": "pwd"}'
 

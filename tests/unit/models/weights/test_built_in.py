@@ -17,7 +17,7 @@ from halo_forge.models.built_in import MODELS, BuiltInModel, cache_directory, ca
 from halo_forge.models.registry import find_model
 from halo_forge.runs.session.inputs import download_model
 from halo_forge.types.events import Event
-from support.loopback_hub import REVISION, hub_with
+from support.servers.loopback_hub import REVISION, hub_with
 
 WEIGHTS = bytes(range(256)) * 4096
 MODEL = BuiltInModel(

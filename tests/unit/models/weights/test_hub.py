@@ -18,7 +18,7 @@ from halo_forge.models.registry import EngineRequest, check_request, find_model
 from halo_forge.models.weights.hub import cached, fetch, progress_bar
 from halo_forge.runs.session.inputs import download_model
 from halo_forge.types.events import ignore
-from support.loopback_hub import Trouble, hub_with
+from support.servers.loopback_hub import Trouble, hub_with
 
 USUAL = {"org/tiny/config.json": b"{}", "org/tiny/model.safetensors": bytes(range(256)) * 400}
 COPIES = {"org/tiny/original/model.safetensors": b"copy", "org/tiny/consolidated.safetensors": b"copy"}

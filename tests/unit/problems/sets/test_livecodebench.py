@@ -12,7 +12,7 @@ import pytest
 from halo_forge.problems import load_problems
 from halo_forge.types import Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
-from support.judging import Judges
+from support.judge.judging import Judges
 
 ADD = "a, b = map(int, input().split())\n"
 SOLUTION = "class Solution:\n    def f(self, *given):\n        "

@@ -17,7 +17,7 @@ from halo_forge.runs.session import publish
 from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Event, Note
-from support.raft_summaries import summary, untested, with_sham
+from support.results.raft_summaries import summary, untested, with_sham
 
 _NAME = re.compile(r"[A-Za-z0-9_.-]+(/[A-Za-z0-9_.-]+)*")
 

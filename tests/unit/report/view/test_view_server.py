@@ -28,10 +28,10 @@ from halo_forge.store.steps import StepLog
 from halo_forge.types import Language, Problem
 from halo_forge.types.episode import Call, Step
 from halo_forge.types.running import AnswerSoFar, RunningAnswer, RunningAnswers
-from support.comparing import write_result
-from support.raft_summaries import summary
-from support.storing import files_in, judge, sample
-from support.viewing import viewing
+from support.results.comparing import write_result
+from support.results.raft_summaries import summary
+from support.results.viewing import viewing
+from support.runs.storing import files_in, judge, sample
 
 GOLDEN = Path(__file__).parents[3] / "golden"
 LONG = "# " + "long " * 20_000 + 'Ärger "quoted"\n'

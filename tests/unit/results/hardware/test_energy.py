@@ -14,7 +14,7 @@ from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.session import MAX_SLICES, DeviceKind, Reading
 from halo_forge.results.schema import Hardware
 from halo_forge.store import PhaseSpans
-from support.measuring import BEGAN, Recording, joules, known_s, listed, looked_at, quiet_host, seconds
+from support.results.measuring import BEGAN, Recording, joules, known_s, listed, looked_at, quiet_host, seconds
 
 NOWHEN = PhaseSpans({}, {})
 gaps = st.floats(0.05, 29)

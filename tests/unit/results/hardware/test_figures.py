@@ -16,7 +16,7 @@ from halo_forge.results.hardware.sampler import Collector, HostReading
 from halo_forge.results.hardware.session import DeviceKind, Reading, Session, decode_session, encode_session
 from halo_forge.results.schema import Hardware, HardwareFigures
 from halo_forge.store import PhaseSpans
-from support.measuring import BEGAN, GIB, ME, Recording, listed, looked_at, quiet_host
+from support.results.measuring import BEGAN, GIB, ME, Recording, listed, looked_at, quiet_host
 
 NOWHEN = PhaseSpans({}, {})
 INIT = 1  # a process that is there and is never ours

@@ -19,7 +19,7 @@ from halo_forge.results.hardware.probes import Smi, amd_gpus, cpu_packages, find
 from halo_forge.results.hardware.sampler import Collector, find_devices
 from halo_forge.results.hardware.session import DeviceKind, EnergySource, NoDevices
 from halo_forge.store import PhaseSpans
-from support.measuring import BEGAN, GIB, Recording, joules, known_s, listed, looked_at, quiet_host, write_tree
+from support.results.measuring import BEGAN, GIB, Recording, joules, known_s, listed, looked_at, quiet_host, write_tree
 
 NOBODY = 65534
 CARD = "devices/pci0000:00/0000:00:08.1/0000:c5:00.0"

@@ -19,7 +19,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import JSONObject, Language, Outcome, Problem, Sample, Verdict
-from support.measuring import BEGAN, Recording, listed, quiet_host
+from support.results.measuring import BEGAN, Recording, listed, quiet_host
 
 RUN: JSONObject = {
     "model": {"name": "m"}, "problems": {"name": "p", "hash": "0" * 16, "count": 1, "languages": ["cpp"]},

@@ -20,7 +20,7 @@ from halo_forge.runs.session.judging import read_hardware_sessions
 from halo_forge.store import PhaseSpans, RunStore, Times
 from halo_forge.training.raft.summary import measured_training
 from halo_forge.types import Sample
-from support.measuring import listed, looked_at, quiet_host
+from support.results.measuring import listed, looked_at, quiet_host
 
 
 def busy_for_looks(kept: list[Session], looks: int) -> None:

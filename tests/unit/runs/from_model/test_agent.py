@@ -27,7 +27,7 @@ from halo_forge.types import JSONObject, Prices, Sample
 from halo_forge.types.episode import AgentFormat, Ending, Episode
 from halo_forge.types.events import Progress
 from halo_forge.types.plan import EpisodePlan
-from support.running import Events, FakeEngine, other_run, passes, plan, read_json, refusal, run, spec, write_lines
+from support.runs.running import Events, FakeEngine, other_run, passes, plan, read_json, refusal, run, spec, write_lines
 
 pytestmark = pytest.mark.usefixtures("folder")
 OWN_LOOP = AgentSettings(AgentFormat.TOOLS, 100, "halo-forge 1")

@@ -28,8 +28,8 @@ from halo_forge.report.content.plan_text import full_text
 from halo_forge.runs.execute import execute
 from halo_forge.types.events import Progress
 from support.patience import SOON_S
-from support.running import RIGHT, Events, plan, read_json, read_lines, refusal, run, spec, write_problems
-from support.serving import Act, Body, End, delta, error, prompt_of, serving, stream
+from support.runs.running import RIGHT, Events, plan, read_json, read_lines, refusal, run, spec, write_problems
+from support.servers.serving import Act, Body, End, delta, error, prompt_of, serving, stream
 
 pytestmark = [pytest.mark.usefixtures("folder"), pytest.mark.slow]
 

@@ -30,7 +30,7 @@ from halo_forge.types.events import Note, Waiting, ignore
 from halo_forge.types.plan import EnginePlan
 from halo_forge.verifiers import feedback
 from halo_forge.version import PROMPT_REVISION, __version__
-from support.running import (
+from support.runs.running import (
     NO_CODE,
     RIGHT,
     Events,
@@ -48,8 +48,8 @@ from support.running import (
     write_lines,
     write_problems,
 )
-from support.serving import Act, Body, answer, error, serving
-from support.storing import judge, sample
+from support.runs.storing import judge, sample
+from support.servers.serving import Act, Body, answer, error, serving
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from halo_forge.experiments.suite_file import suite_of
-from support.asking import ask
-from support.limited import Limited, task
-from support.running import files_in, passes, problem, read_json, refusal, run, write_lines
-from support.serving import Act, Body, answer, serving
+from support.runs.running import files_in, passes, problem, read_json, refusal, run, write_lines
+from support.servers.asking import ask
+from support.servers.limited import Limited, task
+from support.servers.serving import Act, Body, answer, serving
 
 pytestmark = pytest.mark.slow
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from halo_forge.types import Anomaly, FinishReason, Language, Problem, Sample
-from support.asking import ask
-from support.limited import task
-from support.local_ollama import Model, Ollama
-from support.running import RIGHT, read_json, run, write_problems
+from support.runs.running import RIGHT, read_json, run, write_problems
+from support.servers.asking import ask
+from support.servers.limited import task
+from support.servers.local_ollama import Model, Ollama
 
 WHOLE = 40_960
 

@@ -14,9 +14,9 @@ from halo_forge.runs.updating import update_spec
 from halo_forge.store.order import position
 from halo_forge.types import JSONObject
 from halo_forge.types.events import ignore
-from support.running import RIGHT, WRONG, passes, read_json, read_lines, refusal, run, write_lines, write_problems
-from support.serving import Act, Body, answer, prompt_of, serving
-from support.thinking_forms import Form, Thinker, Turn, is_question
+from support.runs.running import RIGHT, WRONG, passes, read_json, read_lines, refusal, run, write_lines, write_problems
+from support.servers.serving import Act, Body, answer, prompt_of, serving
+from support.servers.thinking_forms import Form, Thinker, Turn, is_question
 
 pytestmark = pytest.mark.usefixtures("folder")
 

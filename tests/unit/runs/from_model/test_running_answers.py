@@ -19,10 +19,10 @@ from halo_forge.store.spending import read_spent
 from halo_forge.types import Prices
 from halo_forge.types.events import Event, Progress
 from halo_forge.types.running import AnswerProgress
-from support.running import RIGHT, WRONG, files_in, read_lines, refusal, run, spec, write_problems
-from support.serving import Act, Body, End, delta, serving, stream
-from support.thinking_forms import is_question
-from support.writer import PROMPT_TOKENS, Writer, prose, tokens_of
+from support.runs.running import RIGHT, WRONG, files_in, read_lines, refusal, run, spec, write_problems
+from support.servers.serving import Act, Body, End, delta, serving, stream
+from support.servers.thinking_forms import is_question
+from support.servers.writer import PROMPT_TOKENS, Writer, prose, tokens_of
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -14,8 +14,8 @@ from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.services import SERVICES, Family, Rules
 from halo_forge.report.content.plan_text import full_text
 from halo_forge.results.stages import is_greedy
-from support.running import RIGHT, passes, plan, refusal, run, write_problems
-from support.serving import Act, Body, Server, error, serving
+from support.runs.running import RIGHT, passes, plan, refusal, run, write_problems
+from support.servers.serving import Act, Body, Server, error, serving
 
 pytestmark = pytest.mark.usefixtures("folder")
 

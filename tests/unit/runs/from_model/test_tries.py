@@ -12,7 +12,7 @@ from halo_forge.errors import Cancelled, EngineError
 from halo_forge.runs.execute import execute
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.types.events import Event, Note, Progress, Waiting
-from support.running import (
+from support.runs.running import (
     NO_CODE,
     RESUME,
     RIGHT,

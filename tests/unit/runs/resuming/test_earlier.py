@@ -11,8 +11,8 @@ from halo_forge.models.weights.gguf import sha256_of
 from halo_forge.runs.resuming.earlier_versions import with_earlier_model_hash
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.types import JSONObject, Language
-from support.judging import missing_tools
-from support.running import change_problems, passes, refusal, run, write_answers, write_lines
+from support.judge.judging import missing_tools
+from support.runs.running import change_problems, passes, refusal, run, write_answers, write_lines
 
 
 @pytest.mark.parametrize(("hashed_part", "is_same_model"), [(0, True), (1, False)])

@@ -22,8 +22,8 @@ from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.record import FORMAT, ModelRecord, ProblemsRecord, RunRecord
 from halo_forge.types import JSONObject, Language, Outcome, Problem, SamplingOverrides
 from halo_forge.types.events import Note
-from support.comparing import RUN
-from support.running import (
+from support.results.comparing import RUN
+from support.runs.running import (
     Events,
     other_run,
     read_json,
@@ -35,7 +35,7 @@ from support.running import (
     write_lines,
     write_problems,
 )
-from support.storing import judge, sample
+from support.runs.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
 A, B = Problem("a", "One.\nTwo.", Language.BASH, tests="x"), Problem("b", "Other.", Language.BASH)

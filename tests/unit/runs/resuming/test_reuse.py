@@ -17,7 +17,7 @@ from halo_forge.types.calls import Calls
 from halo_forge.types.problem import Case, Checker, Convention, CustomTest, LimitOverrides, OutputComparison
 from halo_forge.types.problem_fields import Decides, use_of
 from halo_forge.types.project import Instance, MaskedFunction, Project, Tree
-from support.running import (
+from support.runs.running import (
     RIGHT,
     WRONG,
     read_json,

@@ -12,9 +12,9 @@ from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.errors import Cancelled
 from halo_forge.report.content.cut_text import how_to_finish
 from halo_forge.results.schema import Result
-from support.running import RIGHT, WRONG, files_in, plan, read_json, read_lines, refusal, run, write_problems
-from support.serving import Act, answer, serving
-from support.writer import PROMPT_TOKENS, Writer, prose
+from support.runs.running import RIGHT, WRONG, files_in, plan, read_json, read_lines, refusal, run, write_problems
+from support.servers.serving import Act, answer, serving
+from support.servers.writer import PROMPT_TOKENS, Writer, prose
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -28,8 +28,8 @@ from halo_forge.training.spec import RaftSettings
 from halo_forge.types import Prices, Sample
 from halo_forge.types.events import Progress, ignore
 from halo_forge.types.usage import Spent, Usage
-from support.running import RIGHT, WRONG, passes, plan, read_json, read_lines, refusal, run, write_problems
-from support.serving import Act, Body, delta, error, prompt_of, serving, stream
+from support.runs.running import RIGHT, WRONG, passes, plan, read_json, read_lines, refusal, run, write_problems
+from support.servers.serving import Act, Body, delta, error, prompt_of, serving, stream
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -17,7 +17,7 @@ from halo_forge.types import Anomaly, FinishReason, Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Ending, Episode, EpisodeProgress
 from halo_forge.types.events import InterimResults, Progress
 from halo_forge.types.thinking import advised_budget
-from support.running import Events
+from support.runs.running import Events
 
 SAMPLE = Sample("a", 0, "", n_tokens=20)
 

@@ -16,7 +16,7 @@ from halo_forge.runs.session.dependencies import dependency_versions, mark_unava
 from halo_forge.runs.session.judging import adapt_to_verifier
 from halo_forge.tasks.dependencies import store
 from halo_forge.types import Case, Caveat, Language, Problem
-from support.running import Events, refusal
+from support.runs.running import Events, refusal
 
 A, B = (Problem(name, "Do it.", Language.CPP) for name in "ab")
 BOTH = ProblemSet("set", "set.jsonl", (A, B))

@@ -21,7 +21,7 @@ from halo_forge.runs.session.inputs import choose_problems, download_model, id_f
 from halo_forge.store.record import ShardRecord
 from halo_forge.types import Language, Problem
 from halo_forge.types.events import Done, Waiting
-from support.running import Events, problem, refusal, spec, write_lines, write_problems
+from support.runs.running import Events, problem, refusal, spec, write_lines, write_problems
 
 pytestmark = pytest.mark.usefixtures("folder")
 CANCEL = threading.Event()

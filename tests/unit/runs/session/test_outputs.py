@@ -16,7 +16,7 @@ from halo_forge.runs.session.outputs import (
 )
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types import Outcome, Verdict
-from support.running import RIGHT, read_lines, refusal, run, write_lines
+from support.runs.running import RIGHT, read_lines, refusal, run, write_lines
 
 pytestmark = pytest.mark.usefixtures("folder")
 

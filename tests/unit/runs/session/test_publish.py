@@ -17,9 +17,9 @@ from halo_forge.runs.session.publish import deliver, track, write_page
 from halo_forge.store import RunFiles, RunStore, Times
 from halo_forge.types import Outcome, SampleForm
 from halo_forge.types.events import ignore
-from support.instances import Shapes, prediction
-from support.running import UNJUDGEABLE, WRONG, Events, problem, read_json, run, write_lines
-from support.storing import sample, verdict
+from support.problems.instances import Shapes, prediction
+from support.runs.running import UNJUDGEABLE, WRONG, Events, problem, read_json, run, write_lines
+from support.runs.storing import sample, verdict
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -30,8 +30,8 @@ from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.updating import update_spec
 from halo_forge.store.order import SampleOrder
 from halo_forge.types.events import Event, Progress, ignore
-from support.running import RIGHT, WRONG, Events, FakeEngine, plan, read_lines, refusal, run, spec, write_problems
-from support.serving import Act, Body, End, Server, answer, error, prompt_of, serving
+from support.runs.running import RIGHT, WRONG, Events, FakeEngine, plan, read_lines, refusal, run, spec, write_problems
+from support.servers.serving import Act, Body, End, Server, answer, error, prompt_of, serving
 
 pytestmark = pytest.mark.usefixtures("folder")
 

@@ -1,0 +1,1 @@
+"""Real sandboxes, verifiers and Python environments, and the programs that tests give them."""

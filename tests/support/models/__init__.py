@@ -1,0 +1,1 @@
+"""Small models and engines for tests, and the fixtures that make them."""

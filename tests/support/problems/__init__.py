@@ -1,0 +1,1 @@
+"""Builds problem files, projects and repositories."""

@@ -1,0 +1,1 @@
+"""Builds results, and opens the reports of them."""

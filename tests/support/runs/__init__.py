@@ -1,0 +1,1 @@
+"""Whole runs in the test's process, and their files on disk."""

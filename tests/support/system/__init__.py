@@ -1,0 +1,1 @@
+"""Asks what this machine has, and imitates other machines: containers, clusters, limits and other systems."""
