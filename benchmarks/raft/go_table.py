@@ -1,6 +1,6 @@
 """The table of the Go experiment, for all test problems and for each half.
 
-    python benchmarks/raft/go_table.py PROMPTED.json RUN_DIRECTORY…
+    python -m benchmarks.raft.go_table PROMPTED.json RUN_DIRECTORY…
 
 A problem's score is its mean over the runs, so that a problem is one observation however many seeds there are.
 """

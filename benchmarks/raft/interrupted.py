@@ -1,6 +1,6 @@
 """Does a run that is killed end where an undisturbed one does?
 
-    python benchmarks/raft/interrupted.py UNDISTURBED KILLED --kills 3 --seed 0 -- OPTIONS OF BENCHMARK FULL
+    python -m benchmarks.raft.interrupted UNDISTURBED KILLED --kills 3 --seed 0 -- OPTIONS OF BENCHMARK FULL
 
 runs ``benchmark full`` to its end in the directory UNDISTURBED (nothing is done where it is complete), and then in
 KILLED, where it is killed (SIGKILL) at random moments of the time that the first one took. Prints a Markdown table of

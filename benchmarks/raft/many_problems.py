@@ -1,6 +1,6 @@
 """The CPU time and memory that `benchmark full` needs up to its first training step, by the number of problems.
 
-    python benchmarks/raft/many_problems.py 2000 20000
+    python -m benchmarks.raft.many_problems 2000 20000
 
 The teacher is a script whose answers are right, and the student a tiny random model, so what remains is halo-forge's
 own work: splitting, judging, selecting and tokenising. The teacher's CPU time is not counted.
@@ -21,8 +21,6 @@ import time
 from pathlib import Path
 
 import psutil
-
-sys.path.insert(0, str(Path(__file__).parents[2] / "tests"))
 
 from support.models.small_models import bytes_tokenizer, small_model
 from support.servers.serving import Act, Body, prompt_of, serving

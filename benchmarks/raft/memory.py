@@ -1,7 +1,7 @@
 """The peak memory and the CPU time of whole training processes, including their imports and the merge.
 
-PYTHONPATH=tests python benchmarks/raft/memory.py mixed PYTHON  # against the halo-forge of PYTHON, and plain TRL
-PYTHONPATH=tests python benchmarks/raft/memory.py estimate HUB_ID TOKENS…  # against the plan's estimate
+PYTHONPATH=tests python -m benchmarks.raft.memory mixed PYTHON  # against the halo-forge of PYTHON, and plain TRL
+PYTHONPATH=tests python -m benchmarks.raft.memory estimate HUB_ID TOKENS…  # against the plan's estimate
 """
 
 from __future__ import annotations
@@ -40,7 +40,11 @@ def measure(command: list[str], base: Path, lengths: list[int], steps: int) -> t
 
 
 def mixed(peer: str) -> None:
-    commands = {"ours": [sys.executable, *TRAINER], "peer": [peer, *TRAINER], "TRL": [sys.executable, __file__, "trl"]}
+    commands = {
+        "ours": [sys.executable, *TRAINER],
+        "peer": [peer, *TRAINER],
+        "TRL": [sys.executable, "-m", __spec__.name, "trl"],
+    }
     with tempfile.TemporaryDirectory() as folder:
         base = thinker(Path(folder))
         for name, command in commands.items():

@@ -1,6 +1,6 @@
 """Run a command with a scripted teacher for agents on `composed`: a server that knows the reference solutions.
 
-    python benchmarks/raft/scripted_teacher.py composed:150 --port 8123 -- halo-forge benchmark full … \
+    python -m benchmarks.raft.scripted_teacher composed:150 --port 8123 -- halo-forge benchmark full … \
         --agent-format text --teacher http://127.0.0.1:8123/v1
 
 In each episode, the teacher writes solution.py with one command, and then says that it is done. The request's seed

@@ -1,6 +1,6 @@
 """The summaries of finished runs as a table, and as files to keep: without the directories of the machine.
 
-    python benchmarks/raft/table.py NAME=DIRECTORY …  >>benchmarks/raft/README.md
+    python -m benchmarks.raft.table NAME=DIRECTORY …  >>benchmarks/raft/README.md
 
 copies each ``DIRECTORY/summary.json`` to ``benchmarks/raft/NAME.json`` and prints what they say. Differences are bold
 where interval and test agree that there is one.

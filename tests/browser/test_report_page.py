@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from html_report import make_runs
+from benchmarks.reports.html_report import make_runs
 
 from support.patience import SOON_S
 from support.results.browsing import Watched

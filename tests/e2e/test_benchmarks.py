@@ -18,33 +18,39 @@ from e2e.conftest import HALO_FORGE
 
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "benchmarks"
-SCRIPTS = {file.relative_to(FOLDER).as_posix(): file for file in sorted(FOLDER.rglob("*.py"))}
+SCRIPTS = {file.relative_to(FOLDER).as_posix(): file for file in sorted(FOLDER.glob("*/*.py"))}
 
 # The arguments for a tiny size. `inputs` writes the files, and a name in braces is a fixture or one of `PATHS`.
 TINY = {
-    "after_code.py": "{model_directory}/tokenizer.json problems.jsonl answers.jsonl",
-    "agent_grpo.py": "--steps 1 --seeds 1",
-    "agent_programs.py": "overhead",
-    "busy.py": "--samples 1 --busy 1 --rounds 1",
-    "checkpoints.py": "cache {small_directory}/config.json",
-    "cluster.py": "--rounds 1 --short 2 --long 200 --many 1000 1000",
-    "compare.py": "--results 2 --problems 10 --samples 2 --repeat 1",
-    "confined_cost.py": "episodes --count 1",
-    "cpp.py": "--language c --programs 5 --rounds 1",
-    "cpp_answers.py": "cpp-answers.jsonl cpp-problems.jsonl",
-    "decide.py": "rates.jsonl --against-itself 2",
-    "effort.py": "published --simulations 2",
-    "engines.py": "{small_directory} --engine transformers --dtype float32 --samples 1 --plain-samples 1 --tokens 2 "
-    "--rounds 1",
-    "hardware.py": "--seconds 0.2",
-    "html_report.py": "--samples 1 --repeat 1",
-    "humaneval.py": "--times 1 --rounds 1 --sandboxes",
-    "judge.py": "--answers 4 --rounds 1 --callers 2",
-    "llama_cpp.py": "generate 1",
-    "load.py": "--samples 4 --limit 0.5 --busy 1",
-    "loader_rows.py": "--rows 10",
-    "many_tests.py": "--tests 2 --answers 1 --rounds 1",
-    "overhead.py": "--times 2 --language python c",
+    "agents/agent_grpo.py": "--steps 1 --seeds 1",
+    "agents/agent_programs.py": "overhead",
+    "agents/step_cost.py": "--episodes 1 --steps 2 --rounds 1",
+    "agents/workspace_cost.py": "run",
+    "comparing/compare.py": "--results 2 --problems 10 --samples 2 --repeat 1",
+    "comparing/decide.py": "rates.jsonl --against-itself 2",
+    "comparing/effort.py": "published --simulations 2",
+    "comparing/time_limit.py": "leaderboards.json --runs 20",
+    "comparing/tries.py": "--runs 1",
+    "judging/busy.py": "--samples 1 --busy 1 --rounds 1",
+    "judging/cluster.py": "--rounds 1 --short 2 --long 200 --many 1000 1000",
+    "judging/confined_cost.py": "episodes --count 1",
+    "judging/cpp.py": "--language c --programs 5 --rounds 1",
+    "judging/cpp_answers.py": "cpp-answers.jsonl cpp-problems.jsonl",
+    "judging/humaneval.py": "--times 1 --rounds 1 --sandboxes",
+    "judging/judge.py": "--answers 4 --rounds 1 --callers 2",
+    "judging/load.py": "--samples 4 --limit 0.5 --busy 1",
+    "judging/many_tests.py": "--tests 2 --answers 1 --rounds 1",
+    "judging/overhead.py": "--times 2 --language python c",
+    "judging/releases.py": "{program} answers.jsonl problems.jsonl",
+    "models/after_code.py": "{model_directory}/tokenizer.json problems.jsonl answers.jsonl",
+    "models/checkpoints.py": "cache {small_directory}/config.json",
+    "models/engines.py": "{small_directory} --engine transformers --dtype float32 --samples 1 --plain-samples 1 "
+    "--tokens 2 --rounds 1",
+    "models/hardware.py": "--seconds 0.2",
+    "models/llama_cpp.py": "generate 1",
+    "models/replicas.py": "2",
+    "models/streams.py": "--streams 2 --tokens 2 --gap 0",
+    "models/wordings.py": "{small_file} choose --limit 1 --max-tokens 2",
     "raft/go_table.py": "run/baseline.json run",
     "raft/interrupted.py": "first second --kills 1 -- --model {small_directory} --prompts composed:20 --cycles 1 "
     "--references all --train-samples 1 --samples 1 --max-tokens 2",
@@ -53,52 +59,55 @@ TINY = {
     "raft/merging.py": "{small_directory}",
     "raft/scripted_teacher.py": "composed:2 --port 0 true",
     "raft/table.py": "{here}/kept=run",  # a name that is a path keeps the copy out of benchmarks/
-    "real_sizes.py": "rows {source} rewards",
-    "releases.py": "{program} answers.jsonl problems.jsonl",
-    "replicas.py": "2",
-    "scale.py": "--problems 10 --samples 10 --resumes 1",
-    "serial_share.py": "--megabytes 0.001",
-    "step_cost.py": "--episodes 1 --steps 2 --rounds 1",
-    "streams.py": "--streams 2 --tokens 2 --gap 0",
-    "time_limit.py": "leaderboards.json --runs 20",
-    "tries.py": "--runs 1",
-    "view.py": "published --prompts problems.jsonl --only server --watch 1",
-    "wordings.py": "{small_file} choose --limit 1 --max-tokens 2",
-    "workspace_cost.py": "run",
+    "reports/html_report.py": "--samples 1 --repeat 1",
+    "reports/view.py": "published --prompts problems.jsonl --only server --watch 1",
+    "runs/loader_rows.py": "--rows 10",
+    "runs/real_sizes.py": "rows {source} rewards",
+    "runs/scale.py": "--problems 10 --samples 10 --resumes 1",
+    "runs/serial_share.py": "--megabytes 0.001",
 }
 LACKING = {
-    "exercism.py": "a download of Aider's polyglot set",
-    "llama_server.py": "llama-server and llama-batched-bench",
-    "protocols.py": "EvalPlus or lm-evaluation-harness",
-    "replay_agent.py": "a download of SWE-bench",
-    "swe_bench.py": "a download of SWE-bench",
-    "verifiers_client.py": "the library verifiers",
-    "whole_job.py": "llama-server, Inspect and lm-evaluation-harness",
+    "agents/replay_agent.py": "a download of SWE-bench",
+    "agents/verifiers_client.py": "the library verifiers",
+    "judging/exercism.py": "a download of Aider's polyglot set",
+    "judging/swe_bench.py": "a download of SWE-bench",
+    "models/llama_server.py": "llama-server and llama-batched-bench",
+    "runs/protocols.py": "EvalPlus or lm-evaluation-harness",
+    "runs/whole_job.py": "llama-server, Inspect and lm-evaluation-harness",
 }
 PATHS = {"program": HALO_FORGE, "source": ROOT / "src"}
-PACKAGES = {"cluster.py": "ray", "protocols.py": "transformers"} | dict.fromkeys(
-    ("agent_grpo.py", "raft/interrupted.py", "raft/many_problems.py", "raft/memory.py"), "trl"
+PACKAGES = {"judging/cluster.py": "ray", "runs/protocols.py": "transformers"} | dict.fromkeys(
+    ("agents/agent_grpo.py", "raft/interrupted.py", "raft/many_problems.py", "raft/memory.py"), "trl"
 )
 # These exit with 1 if a speed is missed. Each has a text that it prints only after it has measured.
-WITH_GOALS = {"busy.py": "|", "compare.py": "whole process", "hardware.py": "|", "html_report.py": "whole process"}
+WITH_GOALS = {
+    "judging/busy.py": "|",
+    "comparing/compare.py": "whole process",
+    "models/hardware.py": "|",
+    "reports/html_report.py": "whole process",
+}
 
 
 def cited() -> set[str]:
-    """The scripts that a page names. Pages for users have files of their own, so there the folder has to be named."""
+    """The scripts that a page names, as a module or as a file. The page beside a script may leave out the folder."""
     names: set[str] = set()
     for page in links.pages(ROOT):
         text = page.read_text(encoding="utf-8")
-        names.update(re.findall(r"benchmarks/([\w/]+\.py)", text))
-        if page.parent.name in ("benchmarks", "raft", "internals") and page != FOLDER / "README.md":
-            prefix = "raft/" if page.parent.name == "raft" else ""
-            names.update({prefix + name for name in re.findall(r"[`\[](\w+\.py)", text)} & SCRIPTS.keys())
+        names.update(named_in(text))
+        if page.parent.parent == FOLDER:
+            names.update({f"{page.parent.name}/{name}" for name in re.findall(r"`(\w+\.py)", text)} & SCRIPTS.keys())
     return names
 
 
+def named_in(text: str) -> set[str]:
+    found = re.findall(r"\bbenchmarks(?:\.(\w+)(?:\.| import )(\w+)|/(\w+)/(\w+)\.py)", text)
+    return {"/".join(filter(None, parts)) + ".py" for parts in found}
+
+
 def used_by(name: str) -> set[str]:
-    """The scripts that one imports or starts."""
-    found = re.findall(r'^(?:from|import) (\w+)|"(\w+)\.py"', SCRIPTS[name].read_text(encoding="utf-8"), re.MULTILINE)
-    return {f"{imported or started}.py" for imported, started in found} & SCRIPTS.keys()
+    """The scripts that one imports, or starts from its own folder."""
+    text, folder = SCRIPTS[name].read_text(encoding="utf-8"), name.partition("/")[0]
+    return (named_in(text) | {f"{folder}/{file}" for file in re.findall(r'"(\w+\.py)"', text)}) & SCRIPTS.keys()
 
 
 @pytest.mark.smoke
@@ -171,8 +180,9 @@ def test_a_script_runs_at_a_tiny_size(name: str, inputs: Path, request: pytest.F
         re.sub(r"\{(\w+)\}", lambda found: str(paths.get(found[1]) or request.getfixturevalue(found[1])), word)
         for word in shlex.split(TINY.get(name, "--help"))
     ]
-    search_path = os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), str(ROOT / "tests")]))
-    command, environment = [sys.executable, str(SCRIPTS[name]), *words], os.environ | {"PYTHONPATH": search_path}
+    search_path = os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), str(ROOT), str(ROOT / "tests")]))
+    module = f"benchmarks.{name.removesuffix('.py').replace('/', '.')}"
+    command, environment = [sys.executable, "-m", module, *words], os.environ | {"PYTHONPATH": search_path}
     done = subprocess.run(command, cwd=inputs, env=environment, capture_output=True, text=True, check=False)
 
     has_missed_a_goal = name in WITH_GOALS and done.returncode == 1 and WITH_GOALS[name] in done.stdout

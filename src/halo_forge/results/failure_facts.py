@@ -1,7 +1,7 @@
 """Finds facts that may explain why an episode failed, such as a repeated command. No model is asked, nothing is run.
 
 A fact is an observation, not a cause: `count_facts` therefore counts it among the passed episodes too.
-benchmarks/view.py has the rule by which the facts were chosen, and docs/reference/report.md defines them.
+benchmarks/reports/view.py has the rule by which the facts were chosen, and docs/reference/report.md defines them.
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ COMPLETE_CODE = (
 )
 """Asks a chat model to complete a code prompt in revision 1. Some models take it literally, and add nothing."""
 COMPLETE_FUNCTION = "Write a self-contained {language} solution to the following problem, in one code block.\n\n{code}"
-"""Asks the same since revision 2. It was chosen by measurement; see benchmarks/wordings.py."""
+"""Asks the same since revision 2. It was chosen by measurement; see benchmarks/models/wordings.py."""
 
 
 def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:

@@ -18,7 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from load import busy
+from benchmarks.judging.load import busy
 
 from halo_forge import Judge
 from halo_forge.errors import SandboxError, ToolchainError, UserError

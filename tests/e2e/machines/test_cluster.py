@@ -95,7 +95,7 @@ def wait_for_verdicts(run: subprocess.Popen[Any], samples: Path, count: int) -> 
 
 
 def stop_and_find_nothing_left(cluster: RayCluster, started: subprocess.Popen[bytes], how: signal.Signals) -> None:
-    """Send a signal to a run, and wait until all its processes are gone. benchmarks/cluster.py measures the time."""
+    """Send a signal to a run, and wait until all its processes are gone."""
     (run,) = psutil.Process(started.pid).children()
     run.send_signal(how)
     started.wait(60)

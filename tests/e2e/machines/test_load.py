@@ -1,10 +1,10 @@
-"""A busy machine changes no verdict: a small version of benchmarks/load.py."""
+"""A busy machine changes no verdict: a small version of benchmarks/judging/load.py."""
 
 from __future__ import annotations
 
 import os
 
-import load
+from benchmarks.judging import load
 
 from support.system.machine import require_sandbox
 

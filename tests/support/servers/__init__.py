@@ -1,1 +1,1 @@
-"""Model servers for tests, all on loopback. `serving` is the mock that most tests use, and `real_servers` starts real ones."""
+"""Model servers for tests, all on loopback. Most tests use the mock in `serving`; `real_servers` has real ones."""
