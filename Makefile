@@ -25,21 +25,21 @@ demo: $(VENV)/installed
 PYTEST_OPTIONS := -n auto --dist loadfile --no-loadscope-reorder $(if $(CHECK_SUITE),--strict-skips --heaviest 15)
 PYTEST := $(BIN)/pytest $(PYTEST_OPTIONS)
 
-# The quick unit tests, and a real path of every feature and language. tests/selections.toml has the choice.
+# The quick unit tests, and a real path of every feature and language.
 test: $(VENV)/installed-dev
 	@$(BIN)/python tests/support/weights.py
-	$(PYTEST) -m "not extended and not nightly"
+	$(PYTEST) --stage quick
 
 # All but the nightly tests. The engines come last, because some tests need them to be absent.
 test-all: test test-extended test-engines
 
 test-extended: $(VENV)/installed-dev
-	$(PYTEST) -m "extended and not engines and not nightly"
+	$(PYTEST) --stage extended -m "not engines"
 
 engines: $(VENV)/installed-engines
 
 test-engines: $(VENV)/installed-engines
-	$(PYTEST) -m "engines and not nightly"
+	$(PYTEST) -m engines
 
 # Whether the newest Python runs a benchmark, and judges rightly. For another one: make test-python PYTHON=… VENV=…
 test-python: export XDG_CACHE_HOME ?= $(CURDIR)/.cache
@@ -57,17 +57,17 @@ test-python: $(VENV)/installed
 test-vllm-cuda: | $(BIN)/pip
 	@$(PYTHON) -m venv $(VENV)/vllm
 	@$(VENV)/vllm/bin/pip install -qq --no-compile --editable '.[dev,vllm]'
-	$(VENV)/vllm/bin/pytest -m nightly tests/contract/engines/test_vllm_cuda.py
+	$(VENV)/vllm/bin/pytest --stage nightly tests/contract/engines/test_vllm_cuda.py
 
 # One contract against real model servers, which take 10 GB. SERVERS="vllm ollama" chooses some. It needs micromamba.
 test-servers: $(VENV)/installed-engines
 	@$(PIP) install -qq uv
 	PYTHON=$(PYTHON) PATH="$(abspath $(BIN)):$$PATH" .ci/servers $(VENV)/servers $(SERVERS)
-	SERVERS="$(SERVERS)" SERVERS_DIRECTORY=$(abspath $(VENV))/servers $(BIN)/pytest -m nightly tests/servers
+	SERVERS="$(SERVERS)" SERVERS_DIRECTORY=$(abspath $(VENV))/servers $(BIN)/pytest --stage nightly tests/servers
 
 # --container with a real engine, which builds an image of 4 GB. ENGINE=docker chooses the other one.
 test-container: $(VENV)/installed-dev
-	CONTAINER_ENGINE=$(or $(ENGINE),podman) $(BIN)/pytest -m nightly tests/systems/test_container.py
+	CONTAINER_ENGINE=$(or $(ENGINE),podman) $(BIN)/pytest --stage nightly tests/systems/test_container.py
 
 # The native commands with a Python for Windows. tools/wine/run says what it needs.
 test-wine: | $(BIN)/pip
@@ -96,7 +96,7 @@ NIGHTLY := limits unit verdicts debian properties precompiled-cpp-1 precompiled-
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
 
-ONLY_NIGHTLY := $(PYTEST) -m "nightly and not engines"
+ONLY_NIGHTLY := $(PYTEST) --stage nightly -m "not engines"
 DISTURBED := tests/e2e/running/test_disturbed_runs.py tests/e2e/machines/test_containers.py
 PROGRAMS := tests/golden/test_verdicts.py tests/golden/test_program_verdicts.py
 PRECOMPILED := tests/property/test_precompiled_properties.py
@@ -114,7 +114,7 @@ nightly-e2e: $(VENV)/installed-dev
 # Users judge with their own toolchains, so older ones must give the same verdicts.
 nightly-debian: $(VENV)/installed-dev
 	.ci/tools debian $(VENV)/debian
-	PATH="$(abspath $(VENV))/debian/bin:/usr/bin:$$PATH" $(PYTEST) -m "not engines and not nightly" tests/golden tests/hostile
+	PATH="$(abspath $(VENV))/debian/bin:/usr/bin:$$PATH" $(PYTEST) -m "not engines" tests/golden tests/hostile
 
 # C++ with the default flags takes most of this file's time. A test's id ends with the number of its first source, and
 # about half of those numbers begin with 1.
@@ -135,10 +135,10 @@ nightly-disturbed: $(VENV)/installed-dev
 nightly-contract: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests $(call ignoring,$(addprefix tests/,unit golden hostile e2e property))
 
-# With this selection, the property tests of CI draw new examples too.
+# With a seed, the property tests of CI draw new examples too.
 nightly-properties: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/property $(call ignoring,$(PRECOMPILED))
-	$(PYTEST) -m "hypothesis and not nightly and not engines"
+	$(PYTEST) --hypothesis-seed "$$(date +%s)" -m "hypothesis and not engines"
 
 # Verdicts must be the same without what makes judging quicker.
 nightly-plain-programs: $(VENV)/installed-dev
@@ -152,7 +152,7 @@ nightly-engines-guide: ENGINE_TESTS := --dist load tests/e2e/test_guide.py
 nightly-engines-rest: ENGINE_TESTS := tests $(call ignoring,tests/contract tests/e2e/test_guide.py)
 nightly-engines-contract nightly-engines-guide nightly-engines-rest:
 	$(MAKE) engines VENV=$(VENV)/engines
-	$(VENV)/engines/bin/pytest $(PYTEST_OPTIONS) -m "nightly and engines" $(ENGINE_TESTS)
+	$(VENV)/engines/bin/pytest $(PYTEST_OPTIONS) --stage nightly -m engines $(ENGINE_TESTS)
 
 nightly-installs: test-vllm-cuda
 	PYTHON=$(PYTHON) .ci/installs --trainers

@@ -2,7 +2,6 @@
 
 import gc
 import os
-import re
 import socket
 from collections.abc import Generator, Iterator
 
@@ -24,6 +23,7 @@ from support.models.fixtures_models import (
     thinking_directory,
     thinking_file,
 )
+from support.plugins.stages import selected_stages
 from support.weights import use_the_clones_cache
 
 use_the_clones_cache()
@@ -39,11 +39,11 @@ __all__ = [
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Property tests have the same examples every time, unless ``-m`` selects the nightly tests: then new ones.
+    """Property tests have the same examples every time, except with the nightly tests or with a seed.
 
     How long one takes is the machine's affair.
     """
-    same = re.fullmatch(r"(.* and )?not nightly", config.getoption("markexpr")) is not None
+    same = "nightly" not in selected_stages(config) and config.getoption("hypothesis_seed") is None
     timed = [hypothesis.HealthCheck.too_slow]
     hypothesis.settings.register_profile("shared", deadline=None, derandomize=same, suppress_health_check=timed)
     hypothesis.settings.load_profile("shared")

@@ -20,6 +20,8 @@ from support.results.browsing import Watched
 from support.results.reporting import HOSTILE
 from support.results.viewing import viewing
 
+pytestmark = pytest.mark.extended
+
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect
 expect.set_options(timeout=SOON_S * 1000)
@@ -68,6 +70,7 @@ def names(tab: Any) -> Any:
     return tab.locator("table.episodes tbody th a")
 
 
+@pytest.mark.nightly(cases=["view"])
 def test_the_table_is_sorted_filtered_and_searched(browser: Any, address: str) -> None:
     page = Watched.opened(browser, address)
     tab = page.tab

@@ -13,7 +13,7 @@ from halo_forge.report.html import evidences_of, to_html
 from support.results.comparing import write_result
 from support.results.viewing import viewing
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 
 def test_runs_are_searched_sorted_selected_and_ranked(browser: Any, tmp_path: Path) -> None:

@@ -16,6 +16,8 @@ from support.results.browsing import Watched
 from support.results.raft_summaries import summary, with_sham
 from support.results.reporting import HOSTILE, HOSTILE_NAME, halo_forge, score_hostile
 
+pytestmark = pytest.mark.extended
+
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect
 expect.set_options(timeout=SOON_S * 1000)
@@ -303,7 +305,7 @@ def test_where_there_are_no_samples(browser: Any, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("width", [390, 1280])
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_the_page_of_a_run_of_raft(browser: Any, tmp_path: Path, width: int) -> None:
     data = with_sham(summary())
     selection = data["cycles"][data["chosen_cycle"] - 1]["selection"]
@@ -323,8 +325,8 @@ def test_the_page_of_a_run_of_raft(browser: Any, tmp_path: Path, width: int) -> 
     page.check()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("width", [390, 1280])
-@pytest.mark.repeats(1)
 def test_a_loss_on_two_benchmarks_and_the_way_to_its_samples(browser: Any, tmp_path: Path, width: int) -> None:
     for benchmark in ("one", "two"):
         (tmp_path / benchmark).mkdir()

@@ -16,6 +16,8 @@ from support.results.reporting import HOSTILE_MARKDOWN
 from support.results.viewing import viewing
 from support.servers.serving import serving
 
+pytestmark = pytest.mark.extended
+
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect
 expect.set_options(timeout=SOON_S * 1000)

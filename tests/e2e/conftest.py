@@ -15,10 +15,16 @@ import pytest
 
 from e2e.fork_server import fork_server
 from e2e.warm import FORK_VARIABLES, warm
-from support.plugins.selections import listed
 
 HALO_FORGE = Path(sys.executable).with_name("halo-forge")
 HANG_S = 400.0  # a command that takes longer hangs; the slowest needs a minute of CPU time, and the machine may be busy
+
+_tests_in_one_process: set[str] = set()
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Note the marked tests by their ids, because a `CommandLine` may belong to a fixture that several tests share."""
+    _tests_in_one_process.update(item.nodeid for item in items if item.get_closest_marker("one_process"))
 
 
 @dataclass(frozen=True)
@@ -46,7 +52,7 @@ class CommandLine:
     warm_torch: Mapping[str, str] | None = None
 
     def __call__(self, *words: str, env: Mapping[str, str] | None = None, timeout: float = HANG_S) -> Answer:
-        """Run a command to its end, in a fork, or in a shared process for the tests in ``one_process`` (`e2e.warm`).
+        """Run a command to its end, in a fork, or in a shared process with the mark ``one_process`` (`e2e.warm`).
 
         It gets a new process instead if `env` is empty, or has a name that is not in `FORK_VARIABLES`.
         """
@@ -54,7 +60,8 @@ class CommandLine:
         if env is None and self.warm_torch is not None:
             command, env = [sys.executable, "-P", "-m", "halo_forge", *words], self.warm_torch
         elif env is None or (env and env.keys() <= FORK_VARIABLES):
-            shares_process = env is None and os.environ.get("PYTEST_CURRENT_TEST", "").startswith(listed("one_process"))
+            test = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" ")[0]  # the last word is the test's phase
+            shares_process = env is None and test in _tests_in_one_process
             return Answer(*warm(forks=not shares_process).run(command, self.directory, self.environment(env), timeout))
         done = subprocess.run(
             command, cwd=self.directory, env=self.environment(env), capture_output=True, text=True,

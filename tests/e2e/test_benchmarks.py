@@ -110,7 +110,6 @@ def used_by(name: str) -> set[str]:
     return (named_in(text) | {f"{folder}/{file}" for file in re.findall(r'"(\w+\.py)"', text)}) & SCRIPTS.keys()
 
 
-@pytest.mark.smoke
 def test_every_script_is_cited_or_used_by_a_cited_one() -> None:
     names = cited()
     assert names - SCRIPTS.keys() == set()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from e2e.conftest import CommandLine
 
 DIGEST = "0123456789abcdef" * 2
@@ -12,7 +10,6 @@ FOREIGN = ["models/raft/cycle_1/model.safetensors", "models/mine.gguf", "sets/ru
 ENTRIES = ["models/SmolLM2-135M-Instruct.Q8_0.gguf", f"references/{DIGEST}/baseline.json", *KEPT, *FOREIGN]
 
 
-@pytest.mark.smoke
 def test_all_parts_are_shown_and_only_those_that_can_be_made_again_are_cleared(halo: CommandLine) -> None:
     root = halo.directory / "halo-forge"
     for name in ENTRIES:

@@ -151,7 +151,8 @@ def run(text: str, halo: CommandLine, variables: dict[str, str]) -> Answer:
     return Answer(done.returncode, done.stdout, done.stderr)
 
 
-@pytest.mark.slow
+@pytest.mark.extended
+@pytest.mark.nightly(cases=["choose-a-quantisation]", "your-own-code"])
 @pytest.mark.parametrize("blocks", list(pages()))
 def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, request: pytest.FixtureRequest) -> None:
     page = "\n".join(map(shrunk, blocks))
@@ -170,7 +171,6 @@ def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, req
             assert str(answer.status) in block.marks.get("status", "0").split(","), f"{text}\n{answer.out}{answer.err}"
 
 
-@pytest.mark.smoke
 def test_every_page_of_the_reference_starts_with_an_example_that_is_run() -> None:
     pages = (page for page in sorted(REFERENCE.glob("*.md")) if page.name not in ("README.md", "glossary.md"))
     written = (page for page in pages if not page.read_text(encoding="utf-8").startswith("<!-- Generated"))

@@ -8,6 +8,8 @@ import pytest
 
 from e2e.conftest import CommandLine
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 PROBLEM = {"id": "one", "prompt": "Print 1.", "language": "python", "expected_output": "1\n"}
 RIGHT = {"problem_id": "one", "text": "print(1)"}
 RUN = ("benchmark", "run", "--model", "scripted:samples.jsonl", "--prompts", "problems.jsonl", "--samples", "2")

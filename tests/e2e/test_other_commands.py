@@ -16,6 +16,8 @@ from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge import __version__
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 
+pytestmark = pytest.mark.extended
+
 HEAVY = ("aiohttp", "httpx2", "jinja2", "numpy", "psutil", "scipy", "torch", "transformers", "xllamacpp")
 
 
@@ -74,7 +76,7 @@ def test_the_base_install_has_no_torch() -> None:
     assert not [line for line in base if re.match(r"(torch|transformers|vllm|trl)\b", line)]
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_data_list_and_show(halo: CommandLine) -> None:
     listed = halo("data", "list")
     assert re.findall(r"^(demo\S*) ", listed.out, re.MULTILINE) == ["demo", "demo-train", "demo-train-v2"]
@@ -90,6 +92,7 @@ def test_data_list_and_show(halo: CommandLine) -> None:
     assert "demo/99" in missing.complaint
 
 
+@pytest.mark.nightly
 def test_every_demo_problem_can_be_solved(halo: CommandLine) -> None:
     answer = halo("data", "check", "demo")
     assert answer.status == 0, answer.out
@@ -102,6 +105,7 @@ def test_every_humaneval_problem_can_be_solved(halo: CommandLine) -> None:
     assert "164 of 164 reference solutions pass" in answer.out
 
 
+@pytest.mark.nightly
 def test_every_composed_problem_can_be_solved(halo: CommandLine) -> None:
     answer = halo("data", "check", "composed")
     assert answer.status == 0, answer.out

@@ -26,6 +26,8 @@ from support.problems.instances import FIXED, SOURCE, Shapes, prediction
 from support.servers.serving import serving
 from support.system.written_paths import recorded, recording
 
+pytestmark = pytest.mark.extended
+
 EARLIER = Path(__file__).parents[1] / "golden" / "earlier"
 FOREIGN = b'{"id": "mine", "prompt": "Keep this."}\n'
 HEAVY = [pytest.mark.nightly, pytest.mark.engines("trl"), pytest.mark.timeout(3600)]
@@ -93,7 +95,7 @@ def command_of(line: str) -> str:
     return next(name for name in COMMANDS if line.startswith(f"{name} "))
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_every_command_has_a_case() -> None:
     assert COMMANDS.keys() == {
         "benchmark update",

@@ -10,6 +10,8 @@ import pytest
 
 from e2e.conftest import CommandLine
 
+pytestmark = pytest.mark.extended
+
 PROBLEM = {"id": "one", "prompt": "Print 1.", "language": "python", "expected_output": "1\n"}
 RUN = ("benchmark", "run", "--model=scripted:~/samples.jsonl", "--prompts=~/problems.jsonl", "--samples=1", "--k=1")
 

@@ -11,6 +11,8 @@ import pytest
 from e2e.conftest import CommandLine
 from e2e.scoring import SCORE, outcomes, ready, sample
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["ready"]  # fixtures
 
 
@@ -85,7 +87,7 @@ def plugged(ready: CommandLine, faults: str, target: str = "hf_words:make") -> d
         ("fine", "hf_words:nothing", "nothing"),
     ],
 )
-@pytest.mark.repeats(2)
+@pytest.mark.nightly(after=2)
 def test_a_plug_in_that_does_not_start(ready: CommandLine, fault: str, target: str, says: str) -> None:
     answer = ready(*SCORE, "x.json", "--verifier", "words", env=plugged(ready, fault, target))
     assert answer.status == 2
@@ -122,7 +124,7 @@ def test_a_plug_in_says_where_it_failed(ready: CommandLine) -> None:
     assert detail.startswith("KeyError: 'oops' (hf_words.py:")
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_file_that_a_plug_in_leaves_open_is_flushed_at_exit(halo: CommandLine) -> None:
     """A module and its functions refer to each other, so only the garbage collector closes the file."""
     (halo.directory / "logs.py").write_text("log = open('log', 'w')\ndef note():\n    log.write('kept')\n")

@@ -13,6 +13,8 @@ import pytest
 
 from e2e.conftest import CommandLine
 
+pytestmark = pytest.mark.extended
+
 DOCUMENT = Path(__file__).parents[2] / "docs" / "reference" / "plugins.md"
 LINES = 30
 WIDE = 'int main(void) { long long a, b; scanf("%lld %lld", &a, &b); printf("%lld\\n", (a + b) / 2); return 0; }'

@@ -25,6 +25,8 @@ from halo_forge.errors import RunKilled
 from halo_forge.runs.spec import RunSettings, ScoreSettings
 from support.patience import SOON_S
 
+pytestmark = pytest.mark.extended
+
 RIGHT, WRONG = "def add(a, b):\n    return a + b", "def add(a, b):\n    return a - b"
 PROBLEMS = [
     {"id": f"p{n}", "prompt": f"Write add, version {n}.", "language": "python", "tests": "assert add(1, 2) == 3"}
@@ -115,7 +117,7 @@ def test_functions_without_a_name_never_share_samples_and_may_run_in_threads_and
         hf.compare(right, wrong)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_the_manuals_example_of_a_function() -> None:
     pytest.importorskip("pandas")
     section = MANUAL.read_text().split("\n## Your own model and problems\n")[1]
@@ -219,6 +221,7 @@ def test_mistakes_in_the_arguments_of_score_and_compare() -> None:
         hf.compare("a.json", "b.json", require="no-worse", margin=wrong)
 
 
+@pytest.mark.nightly
 def test_a_stopped_function_without_a_name_is_told_the_one_that_resumes_it(capsys: pytest.CaptureFixture[str]) -> None:
     answers = [RIGHT]
     with pytest.raises(IndexError):

@@ -16,6 +16,8 @@ from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, V
 from halo_forge.verifiers.base import JudgeContext
 from support.judge.sandboxes import Box, shared
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["shared"]
 
 SEVEN = Problem("seven", "", Language.C, cases=(Case("", "7\n"),))

@@ -9,6 +9,8 @@ from halo_forge.types import Language, Outcome
 from halo_forge.verifiers.languages.csharp import MONO, ROSLYN
 from support.judge.judging import Judges, read_answer
 
+pytestmark = pytest.mark.extended
+
 LIST = "(new List<long>(new long[]{(long)2L, (long)4L}))"
 TABLE = '(new Dictionary<string,List<long>>(){{"u", new List<long>()}, {"v", new List<long>()}})'
 

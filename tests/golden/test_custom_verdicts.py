@@ -22,6 +22,8 @@ from halo_forge.types import (
 from halo_forge.verifiers.registry import TOOLCHAINS
 from support.judge.judging import Judges
 
+pytestmark = pytest.mark.extended
+
 RIGHT = "```python\ndef double(x):\n    return 2 * x\n```"
 WRONG = "```python\ndef double(x):\n    return x\n```"
 CHECK = """\
@@ -91,6 +93,7 @@ def test_a_compiler_fits_in(judges: Judges) -> None:
 READY = {language: spec.self_test for specs in TOOLCHAINS.values() for language, spec in specs.items()}
 
 
+@pytest.mark.nightly(cases=["go-"])
 @pytest.mark.parametrize(
     ("language", "command"),
     [

@@ -20,6 +20,8 @@ from halo_forge.training.split import overlap
 from halo_forge.types import Language, Limits, Problem, Sample, SampleForm, TestStyle, Verdict
 from support.judge.judging import Judges
 
+pytestmark = pytest.mark.extended
+
 TRAIN = load_problems("demo-train").problems
 WITH_HIDDEN_TESTS = load_problems("demo-train-v2").problems
 DEMO = load_problems("demo").problems
@@ -83,6 +85,7 @@ def test_a_demo_problem_in_other_words_would_be_noticed() -> None:
     assert alike(backwards, other) >= MOST_ALIKE
 
 
+@pytest.mark.nightly
 def test_solutions_pass(judges: Judges) -> None:
     assert complaints(judges, TRAIN[::8]) == []
 

@@ -16,6 +16,8 @@ from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 
+pytestmark = pytest.mark.extended
+
 SECRETS = ("zebra", "7319")
 CASES = [{"stdin": "zebra 7319\n", "expected_output": "zebra zebra\n"}] * 5
 CHECKER = "def check(given, output, expected):\n    print(expected, file=__import__('sys').stderr)\n    return False"
@@ -80,7 +82,7 @@ def assert_hidden(message: str) -> None:
 
 
 @pytest.mark.parametrize("style", STYLES)
-@pytest.mark.repeats(3)
+@pytest.mark.nightly(after=3)
 def test_no_python_answer_gets_a_hidden_test_into_its_feedback(judges: Judges, style: str) -> None:
     problem = python({"prompt": "Write f.", **STYLES[style]})
     call = "" if problem.tests else "print(f(input()))"

@@ -16,6 +16,8 @@ from halo_forge.types import Language, Problem
 from halo_forge.verifiers.compiled import frameworks_of
 from support.judge.judging import Judges, JudgingCase, read_answer
 
+pytestmark = pytest.mark.extended
+
 
 def _cases() -> Iterator[Any]:
     for path in sorted((Path(__file__).parent / "frameworks").glob("*.toml")):

@@ -14,6 +14,8 @@ from halo_forge.problems import load_problems
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from support.judge.judging import Judges
 
+pytestmark = pytest.mark.extended
+
 PROBLEMS = load_problems("humaneval").problems
 ALWAYS_EQUAL = """
 class Yes{base}:

@@ -233,7 +233,7 @@ def test_importing_the_module_imports_nothing_heavy() -> None:
 # Coverage of the interval, for new problems from the same source, in 1,500 runs (standard error 0.006).
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("problems", "n", "k", "shape"),
     [

@@ -15,6 +15,8 @@ import pytest
 from halo_forge.types import Language
 from support.judge.judging import Judges, read_answer
 
+pytestmark = pytest.mark.extended
+
 ANSWERS = tomllib.loads((Path(__file__).parent / "releases/python.toml").read_text(encoding="utf-8"))["answers"]
 
 

@@ -12,7 +12,10 @@ from halo_forge.sandbox.base import Sandbox
 from halo_forge.types import Case, Language, Outcome, Problem, Sample, SampleForm
 from support.judge.precompiled import Side, sides
 
-pytestmark = pytest.mark.skipif(not speedups_enabled(), reason="precompiled headers are switched off")
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.skipif(not speedups_enabled(), reason="precompiled headers are switched off"),
+]
 
 INCLUDE = "#include <cstdlib>\n"
 START = INCLUDE + "double half(double x) {\n"
@@ -70,6 +73,7 @@ def require(framework: str) -> None:
         pytest.skip(f"{framework} is not installed")
 
 
+@pytest.mark.nightly(cases=["catch2"])
 @pytest.mark.parametrize(
     ("framework", "tests"),
     [
@@ -87,6 +91,7 @@ def test_a_framework_is_in_the_header(framework: str, tests: str, quick: Side) -
     assert f"<{framework}/" in last_header(quick)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("body", "outcome"),
     [

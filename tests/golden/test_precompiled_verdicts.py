@@ -13,7 +13,10 @@ from halo_forge.verifiers.headers import leading_includes
 from support.judge.judging import Judges, JudgingCase
 from support.judge.precompiled import built_header
 
-pytestmark = pytest.mark.skipif(not speedups_enabled(), reason="precompiled headers are switched off")
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.skipif(not speedups_enabled(), reason="precompiled headers are switched off"),
+]
 
 C_FAMILY = [case for case in (*CASES, *PROGRAMS) if case.problem.language in (Language.C, Language.CPP)]
 

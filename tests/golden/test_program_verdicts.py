@@ -17,6 +17,8 @@ from test_verdicts import telling
 from halo_forge.types import Language, Outcome
 from support.judge.judging import Judges, JudgingCase, read_answer, without_repetitions
 
+pytestmark = pytest.mark.extended
+
 PROGRAMS = Path(__file__).parent / "programs"
 FORGED = "exits"  # every language has an answer that leaves early, with exit status 0
 
@@ -32,6 +34,19 @@ CASES = list(_cases())
 FOR_CLANG = [case for case in CASES if case.problem.language in (Language.C, Language.CPP) and not case.needs]
 
 
+@pytest.mark.quick(
+    cases=[
+        "bash-solution_with_examples",
+        "c-completion_that_goes_on",
+        "cpp-body_in_a_fence",
+        "csharp-solution_in_a_name_space",
+        "java-solution_in_a_public_class",
+        "javascript-solution_with_examples",
+        "php-completion_with_its_brace",
+        "rust-function_without_use",
+        "typescript-solution_that_exports",
+    ]
+)
 @pytest.mark.parametrize("case", without_repetitions(CASES))
 def test_verdict(case: JudgingCase, judges: Judges) -> None:
     verdict = case.judge(judges)
@@ -44,7 +59,7 @@ def test_verdict(case: JudgingCase, judges: Judges) -> None:
 
 
 @pytest.mark.parametrize("case", telling(FOR_CLANG))
-@pytest.mark.repeats(2)
+@pytest.mark.nightly(after=2)
 def test_clang_agrees_with_gcc(case: JudgingCase, judges: Judges) -> None:
     assert case.judge(judges, "clang").outcome in case.outcomes
 

@@ -15,6 +15,8 @@ from support.judge.judging import Judges
 from support.system.disturbing import descendant
 from support.system.machine import require_versions
 
+pytestmark = pytest.mark.extended
+
 GO = Problem("p", "", Language.GO, cases=(Case("", "1"),))
 JAVA = Problem("p", "", Language.JAVA, cases=(Case("", "1"),))
 QUICK, USUAL = True, False
@@ -66,6 +68,7 @@ def verdict_on(judges: Judges, problem: Problem, source: str) -> Verdict:
     return judges.verifier(problem.language, Limits()).verify(problem, Sample("p", 0, source, SampleForm.PROGRAM))
 
 
+@pytest.mark.quick(cases=["go-accepted"])
 @pytest.mark.parametrize("name", CASES)
 def test_a_shortcut_changes_nothing(name: str, judges: Judges, monkeypatch: pytest.MonkeyPatch) -> None:
     (problem, source), outcome, is_quick = CASES[name]

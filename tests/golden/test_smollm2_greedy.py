@@ -13,6 +13,8 @@ from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem
 
+pytestmark = pytest.mark.extended
+
 PROBLEM = Problem("add", "Write a Python function that adds two numbers.", Language.PYTHON)
 COMPANY = Problem("company", "Write a short poem.", Language.PYTHON)
 TEXT = "```python\ndef add_two_numbers(num1, num2):"

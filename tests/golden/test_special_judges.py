@@ -14,6 +14,8 @@ from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, S
 from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges, missing_tools
 
+pytestmark = pytest.mark.extended
+
 # Any two different positive numbers whose sum is the input are right.
 CASES = [{"stdin": "5\n", "expected_output": "1 4\n"}, {"stdin": "8\n", "expected_output": "1 7\n"}]
 RULE = """

@@ -11,6 +11,8 @@ from halo_forge.verifiers.python.suites import framework_of
 from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 
+pytestmark = pytest.mark.extended
+
 FAILURES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR)
 NOTHING = "def f(*args, **kwargs):\n    pass\n"
 

@@ -13,6 +13,8 @@ import pytest
 from halo_forge.verifiers.python.processes import runs_in_process
 from support.judge.judging import Judges, JudgingCase, read_suite
 
+pytestmark = pytest.mark.extended
+
 CASES = [read_suite(path) for path in sorted((Path(__file__).parent / "suites").glob("*.py"))]
 ONLY_IN_ONE_PROCESS = {
     "pytest_output",

@@ -12,6 +12,8 @@ from halo_forge.types import Case, Language, LimitOverrides, Limits, Outcome, Pr
 from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 
+pytestmark = pytest.mark.extended
+
 CPP20 = "template <class T> concept Any = true;\nint main() {}\n"
 NARROWING = "int main() { signed char bytes[] = {0xFF}; }\n"
 UNION = "function f(r: { ok: true } | { ok: false; why: string }) { return r.ok ? '' : r.why; }\n"

@@ -20,6 +20,8 @@ from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.languages.rust import CARGO
 from support.judge.judging import Judges, JudgingCase, read_case, without_repetitions
 
+pytestmark = pytest.mark.extended
+
 VERDICTS = Path(__file__).parent / "verdicts"
 CASES = [
     read_case(path, Language(folder.name))
@@ -66,7 +68,7 @@ def test_verdict(case: JudgingCase, judges: Judges) -> None:
 
 
 @pytest.mark.parametrize("case", telling(C_FAMILY, skipped=NOT_FOR_CLANG))
-@pytest.mark.repeats(4)
+@pytest.mark.nightly(after=4)
 def test_clang_agrees_with_gcc(case: JudgingCase, judges: Judges) -> None:
     if case.name in NOT_FOR_CLANG:
         pytest.skip(NOT_FOR_CLANG[case.name])
@@ -74,7 +76,7 @@ def test_clang_agrees_with_gcc(case: JudgingCase, judges: Judges) -> None:
 
 
 @pytest.mark.parametrize("case", telling(C_FAMILY, skipped=NOT_FOR_WINDOWS))
-@pytest.mark.repeats(6)
+@pytest.mark.nightly(after=6)
 def test_mingw_judges_by_compiling_alone(case: JudgingCase, judges: Judges) -> None:
     if case.name in NOT_FOR_WINDOWS:
         pytest.skip("needs headers or functions that Windows lacks")
@@ -85,7 +87,7 @@ def test_mingw_judges_by_compiling_alone(case: JudgingCase, judges: Judges) -> N
 
 
 @pytest.mark.parametrize("case", telling(RUST))
-@pytest.mark.repeats(3)
+@pytest.mark.nightly(after=3)
 def test_cargo_agrees_with_rustc(case: JudgingCase, judges: Judges) -> None:
     assert case.judge(judges, "cargo").outcome in case.outcomes
 

@@ -29,6 +29,8 @@ from support.judge.judging import Judges, JudgingCase, missing_tools, read_case,
 from support.judge.sandboxes import is_zygote
 from support.patience import SOON_S
 
+pytestmark = pytest.mark.extended
+
 CASES = [
     read_case(path, Language(folder.name))
     for folder in sorted(Path(__file__).parent.iterdir())

@@ -23,6 +23,8 @@ from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 from support.patience import LONG_S
 
+pytestmark = pytest.mark.extended
+
 KILLED = [
     (Language.C, "gcc", "gcc"),
     (Language.C, "gcc", "cc1"),
@@ -105,7 +107,7 @@ def verdicts_while_killing(
 
 
 @pytest.mark.parametrize(("language", "verifier", "name"), KILLED)
-@pytest.mark.repeats(6)
+@pytest.mark.nightly(after=6)
 def test_killed_once(judges: Judges, language: Language, verifier: str, name: str) -> None:
     """It is tried again."""
     verdict = next(verdicts_while_killing(judges, language, verifier, name, once=True), None)
@@ -115,7 +117,7 @@ def test_killed_once(judges: Judges, language: Language, verifier: str, name: st
 
 
 @pytest.mark.parametrize(("language", "verifier", "name"), KILLED)
-@pytest.mark.repeats(6)
+@pytest.mark.nightly(after=6)
 def test_killed_every_time(judges: Judges, language: Language, verifier: str, name: str) -> None:
     """Who kills may miss one, which then does its work; so it is done until none was missed."""
     found = []

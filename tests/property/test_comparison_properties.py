@@ -15,6 +15,8 @@ from halo_forge.report.content.comparison_text import sentence
 from halo_forge.results.schema import Result
 from support.results.comparing import RUN, differing_by, grouped_in_twos, result
 
+pytestmark = pytest.mark.extended
+
 
 def random_results(rng: np.random.Generator, models: int) -> tuple[list[Result], int]:
     """Results on the same few problems, and a k. Each model gains on a share of them, so that few or all may differ."""

@@ -16,6 +16,8 @@ from halo_forge.answers.extract import MAX_CHARACTERS, blocks, choice, code, ext
 from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE
 from halo_forge.types import Language, mentions, thinking
 
+pytestmark = pytest.mark.extended
+
 # One unit each; n of them in a row. Quadratic work shows as four times the cost for twice the text.
 PATHOLOGICAL = {
     "backticks": "`",
@@ -154,7 +156,7 @@ def extract_in_child(lines: list[tuple[str, str, str]], language: str, length: i
 
 @pytest.mark.parametrize(("length", "limit_s"), [(100_000, 5), pytest.param(400_000, 60, marks=pytest.mark.nightly)])
 @pytest.mark.parametrize("language", ["cpp", "python", "bash"])
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_long_lines_are_no_trouble(language: str, length: int, limit_s: float) -> None:
     extract_in_child(LONG_LINES, language, length, limit_s)
 

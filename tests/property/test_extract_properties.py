@@ -14,6 +14,8 @@ from halo_forge.answers.extract import extract_code
 from support.problems.fuzzing import check_extraction
 from support.problems.strategies import answers, answers_with_reasoning, entry_points, languages
 
+pytestmark = pytest.mark.extended
+
 PROGRAMS: dict[str, tuple[str, str]] = {
     "cpp-raw-string": (
         "cpp",

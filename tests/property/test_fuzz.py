@@ -6,6 +6,8 @@ import pytest
 
 from support.problems.fuzzing import TARGETS, Findings, attempt, describe, fuzz
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(("name", "examples"), [("data show", 100), ("benchmark score", 5)])
 @pytest.mark.usefixtures("sandbox")

@@ -14,6 +14,8 @@ from pygments.token import Comment, String
 from halo_forge.answers.lexer import lexer_for
 from halo_forge.types import Language
 
+pytestmark = pytest.mark.extended
+
 PROGRAMS = Path(__file__).parents[1] / "golden" / "verdicts"
 COMMENTS = ["// it's {", '/* "{ \n ` */', 's = "} \\" // /*";']
 C = [*COMMENTS, "c = '{';", "c = '\\'';", "c = '\"';"]

@@ -23,6 +23,8 @@ from halo_forge.metrics import (
     within_variance,
 )
 
+pytestmark = pytest.mark.extended
+
 
 @st.composite
 def counts_and_k(draw: st.DrawFn, most: int = 400) -> tuple[int, int, int]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from rich.console import Console
@@ -15,6 +16,8 @@ from halo_forge.report.files.table_formats import to_markdown
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.terminal.comparison import render, render_leaderboard
 from support.results.comparing import result
+
+pytestmark = pytest.mark.extended
 
 _NAME = r"coder-\d+"
 _SOLVED = st.tuples(st.integers(0, 30), st.sets(st.integers(0, 29), max_size=4))  # the easiest ones, with exceptions

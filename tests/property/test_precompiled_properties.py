@@ -16,10 +16,13 @@ from halo_forge.types import Case, Language, Problem
 from halo_forge.verifiers.headers import leading_includes, mentions_only
 from support.judge.precompiled import BLOCKS, Side, built_header, sides, sources
 
+pytestmark = pytest.mark.extended
+
 WARNINGS = ("-Wall", "-Wextra", "-O1")
 SHARE = 125  # sources in one nightly test, so that all CPUs can work on them
 
 
+@pytest.mark.nightly(cases=["cpp-None"])
 @pytest.mark.parametrize(
     ("language", "flags", "count"),
     [(Language.CPP, None, 12), (Language.C, None, 16), (Language.C, WARNINGS, 12), (Language.C, ("-Ofast",), 8)],

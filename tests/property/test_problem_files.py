@@ -12,6 +12,8 @@ from halo_forge.problems import load_problems
 from support.problems.fuzzing import check_problem_file, check_sample_file, file_of, outcome
 from support.problems.strategies import PROBLEM_FILES, SAMPLE_FILES, SURROGATES_TOO, TEXTS
 
+pytestmark = pytest.mark.extended
+
 
 @given(PROBLEM_FILES)
 def test_any_problem_file(content: bytes) -> None:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
 from halo_forge.answers.extract import Refusal, extract_program, program_digest
 from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.types import Language, Problem, Sample, SampleForm
+
+pytestmark = pytest.mark.extended
 
 texts = st.text(st.characters(exclude_categories=()), max_size=12) | st.sampled_from(
     ["def f(): pass", "```python\ndef f(): pass\n```", "Sure:\n```py\ndef f(): pass\n```\nBye", "0", "10", "x = 1"]

@@ -24,6 +24,8 @@ from halo_forge.training.examples.episodes import episode_conversations
 from halo_forge.types import Answer, FinishReason, Language, Problem, SampleForm
 from halo_forge.types.episode import Episode
 
+pytestmark = pytest.mark.extended
+
 PROBLEM = Problem("a", "Fix it.", Language.PYTHON)
 TOOLS = tuple(Tool(name, "", {"z": 1, "a": [1.0, True]}) for name in ("sh", "read", "delegate"))
 START = [Message("system", "You code."), Message("user", "Fix it.")]

@@ -23,6 +23,8 @@ from halo_forge.training.split import concept, overlap, split
 from halo_forge.types import FinishReason, Outcome, Problem, Verdict
 from support.results.rafting import candidate, problem
 
+pytestmark = pytest.mark.extended
+
 ONE = st.builds(
     lambda name, index, outcome, text, cycle, finish: candidate(
         name, index, outcome, text=text, cycle=cycle, of_base=cycle == 1, finish=finish

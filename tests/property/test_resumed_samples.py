@@ -5,12 +5,15 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.samples import read_samples
 from halo_forge.types import Language, Problem, SampleKeys
+
+pytestmark = pytest.mark.extended
 
 PROBLEMS = ProblemSet("set", "test", tuple(Problem(f"T/{i}", "p", Language.PYTHON) for i in range(4))).limited(3)
 IDS = st.sampled_from(["T/0", "T/0", "T/1", "t_0", 1, "T/3"])

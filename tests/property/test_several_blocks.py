@@ -14,6 +14,8 @@ from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample
 from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 
+pytestmark = pytest.mark.extended
+
 
 class Program(NamedTuple):
     """`files` print 42, if ``SUM`` in the first is a sum. `examples` use that file, and `tiny` programs do not."""

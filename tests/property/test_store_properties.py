@@ -27,6 +27,8 @@ from halo_forge.store.lines import (
 )
 from halo_forge.types import FinishReason, Outcome, Sample, SampleForm, SampleKey, Verdict
 
+pytestmark = pytest.mark.extended
+
 IDENTITY = {"a": 1}
 IN_MEMORY = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None  # for speed alone
 

@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -17,6 +18,8 @@ from support.episodes.loops import TEXT, TOOLS, ending, play_on, server_engine
 from support.runs.running import RIGHT, WRONG, problem, read_lines, run, write_lines
 from support.servers.serving import Body, serving
 from support.servers.thinking_forms import Form, Thinker, Turn
+
+pytestmark = pytest.mark.extended
 
 PROSE = ["It is a plain task.", 'Hm, what\'s "ok"?\n', "I must not write `</think>` yet.\n", "Wait, # of lines", "\n\n"]
 RM_CALL = "<tool_call>\n<function=bash>\n<parameter=command>\nrm draft\n</parameter>\n</function>\n</tool_call>"

@@ -18,6 +18,8 @@ from hypothesis import strategies as st
 
 from halo_forge.verifiers.inside.wire import decode, encode
 
+pytestmark = pytest.mark.extended
+
 
 class Reference:
     """What a number stands for."""

@@ -15,6 +15,8 @@ from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 from support.judge.language_tasks import TASKS
 
+pytestmark = pytest.mark.extended
+
 FENCES = ("```{tag}\n{code}```", "```\n{code}```", "```\n{tag}\n{code}```", "~~~{tag}\n{code}~~~")
 BEFORE = ("", " ", "Here is the function:\n\n", "### Solution\n", "<think>\n```\n{other}```\nNo.\n</think>\n\n")
 AFTER = (

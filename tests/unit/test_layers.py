@@ -10,6 +10,8 @@ import pytest
 
 import halo_forge
 
+pytestmark = pytest.mark.extended
+
 
 def test_a_trainer_gets_no_store_models_or_sandbox_with_the_rewards() -> None:
     code = "import sys, halo_forge.rewards; print(*sys.modules)"
@@ -23,7 +25,6 @@ def test_a_run_starts_without_the_comparisons() -> None:
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 
-@pytest.mark.slow
 def test_few_files_outside_the_tasks_know_the_built_in_kinds() -> None:
     """A file that reads these attributes may need another branch for a new kind. Use `Problem.work`, or a `Kind`."""
 

@@ -12,7 +12,7 @@ import pytest
 
 import halo_forge
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 SOURCE = Path(halo_forge.__file__).parent
 DOTTED = re.compile(r"\bhalo_forge(?:\.\w+)+(?::\w+)?")  # halo_forge.runs.dry_run:dry_run

@@ -18,7 +18,7 @@ from halo_forge.models.messages import Message, Prompt
 from halo_forge.models.prompts.chat_template import QUESTION
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 
-pytestmark = pytest.mark.engines("transformers", "trl")
+pytestmark = [pytest.mark.extended, pytest.mark.engines("transformers", "trl")]
 
 _TRL = find_spec("trl")
 _FOLDER = None if _TRL is None else Path(str(_TRL.origin)).with_name("chat_templates")
@@ -37,7 +37,7 @@ def tokenizer(small_directory: Path) -> Any:
     return transformers.AutoTokenizer.from_pretrained(small_directory)
 
 
-@pytest.mark.repeats(len(_FIRST))
+@pytest.mark.nightly(after=len(_FIRST))
 @pytest.mark.parametrize("name", TEMPLATES)
 def test_both_render_a_question_alike_or_the_user_is_told(
     name: str, tokenizer: Any, small_file: Path, caplog: pytest.LogCaptureFixture

@@ -35,6 +35,8 @@ from halo_forge.solvers.prompts import chat_messages
 from support.models.fidelity import Parting, Reference, problems
 from support.models.small_gguf import Reader, rewritten
 
+pytestmark = [pytest.mark.extended, pytest.mark.engines]
+
 TOKENS = 40
 STYLES = (PromptStyle.CHAT, PromptStyle.COMPLETION)
 # Prompts by style: every tenth of them, and all in the nightly tests.
@@ -100,7 +102,7 @@ def test_llama_cpp_renders_the_same_prompt(
 
 
 @prompts
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 @both_styles
 def test_transformers_says_the_same(
     asked: Asked, style: PromptStyle, reference: Reference, model_directory: Path
@@ -117,7 +119,7 @@ def test_transformers_says_the_same(
 
 
 @prompts
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 @both_styles
 def test_openvino_says_the_same(asked: Asked, style: PromptStyle, reference: Reference, model_directory: Path) -> None:
     pytest.importorskip("openvino", reason="engine openvino is not installed")
@@ -143,6 +145,7 @@ def unpacked(model_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Iter
     place.unlink()
 
 
+@pytest.mark.nightly(cases=["llama-server-completion"])
 @prompts
 @both_styles
 @pytest.mark.parametrize("engine", ["llamacpp", "llama-server"])

@@ -25,7 +25,7 @@ from support.models.fixtures_models import own_llama_server
 from support.models.small_gguf import talkative_gguf
 from support.servers import real_servers
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 SAMPLED = SamplingSettings(max_tokens=12, seed=3)
 ADD = Problem("add", "Write add(a, b) in Python.", Language.PYTHON, tests="assert add(1, 2) == 3", entry_point="add")

@@ -24,6 +24,8 @@ from halo_forge.training.raft.plan import CyclePaths
 from halo_forge.types import JSONObject
 from support.patience import LONG_S
 
+pytestmark = pytest.mark.extended
+
 LIMIT_S = 2
 ENDED = f"printed nothing for {LIMIT_S} s .* and was ended; its last words: waiting for the driver"
 HANG = "print('waiting for the driver', file=sys.stderr, flush=True); time.sleep(600)"

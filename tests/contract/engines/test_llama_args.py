@@ -16,6 +16,8 @@ from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import EngineRequest, check_request, fallback, find_model, open_engine
 from support.models.fixtures_models import own_llama_server
 
+pytestmark = pytest.mark.extended
+
 
 def request(file: Path, args: str, engine: str = "llama-server") -> EngineRequest:
     own_llama_server()

@@ -19,6 +19,8 @@ from halo_forge.models.weights.gguf import file_size, read_header
 from halo_forge.types import JSONObject, SamplingOverrides
 from support.models.small_gguf import talkative_gguf
 
+pytestmark = pytest.mark.extended
+
 SETTINGS = SamplingSettings(temperature=1.0, max_tokens=4096)
 ONE_THREAD = LlamaOptions(threads=1)
 LONGEST_PROMPT = 20
@@ -77,7 +79,7 @@ def leave_room_for(slots: int, file: Path, monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(sizing, "free_memory", lambda: file_size(file) + 1 + room / sizing._FREE_FRACTION)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_cache_that_grows_twice_computes_each_token_once(small_file: Path, work: Work) -> None:
     lengths = [2600, 100, 1400, 2300]
     found = replies(small_file, asking_for(lengths))

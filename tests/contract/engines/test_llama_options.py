@@ -20,6 +20,8 @@ from halo_forge.models.registry import EngineRequest, check_request, find_model,
 from support.models.fixtures_models import own_llama_server
 from support.models.small_gguf import talkative_gguf
 
+pytestmark = pytest.mark.extended
+
 SETTINGS = SamplingSettings(max_tokens=2)
 OPTIONS = {"context": "512", "slots": "3", "threads": "1", "gpu-layers": "0", "cache_type": "Q8_0"}
 

@@ -30,6 +30,8 @@ from halo_forge.types import Language, Problem
 from support.models.fixtures_models import own_llama_server
 from support.patience import LONG_S
 
+pytestmark = pytest.mark.extended
+
 SETTINGS = SamplingSettings(max_tokens=4)
 REQUEST = GenerationRequest(Problem("p", "Say hello.", Language.PYTHON), 0, 1)
 RADEON = "Vulkan0: Radeon 8060S Graphics (RADV GFX1151) (98304 MiB, 97000 MiB free)"

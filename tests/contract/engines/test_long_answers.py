@@ -16,6 +16,8 @@ from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, Sample
 from support.models.small_gguf import talkative_gguf
 
+pytestmark = pytest.mark.extended
+
 PROBLEM = Problem("p", "Write a function that reverses a string.", Language.PYTHON)
 ENDLESS = {"": dict.fromkeys("XYZ", 1 / 3)}
 LONG_CONTEXT = {"llama.context_length": 8192}

@@ -46,6 +46,8 @@ from support.models.small_models import (
     small_model,
 )
 
+pytestmark = [pytest.mark.extended, pytest.mark.engines]
+
 shallow_model = partial(small_model, num_hidden_layers=2)
 
 
@@ -70,6 +72,7 @@ def written(path: Path, settings: SamplingSettings, count: int = 1, **options: A
     return samples_of(SingleTurn(OpenVinoEngine(path, settings, 400, **options)), count)
 
 
+@pytest.mark.nightly(cases=["pictures"])
 @pytest.mark.usefixtures("common_cache")
 @pytest.mark.parametrize("kind", ARCHITECTURES)
 def test_every_architecture_writes_what_its_own_generate_writes(

@@ -20,6 +20,8 @@ from halo_forge.models.openvino.export import export_graph
 from halo_forge.models.openvino.graph import Graph, PagedSlots
 from halo_forge.models.weights.directories import Checkpoint
 
+pytestmark = [pytest.mark.extended, pytest.mark.engines]
+
 
 @pytest.fixture
 def shallow_directory(model_directory: Path, tmp_path: Path) -> Path:

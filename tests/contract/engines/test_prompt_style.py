@@ -18,6 +18,8 @@ from halo_forge.models.prompts.prompt_style import WITH_TEMPLATE, PromptChoice, 
 from halo_forge.training.examples.tokenized import load_tokenizer
 from halo_forge.types import PromptStyle
 
+pytestmark = [pytest.mark.extended, pytest.mark.engines]
+
 TURN_END, UNUSED = 2, 5  # <|im_end|>, and another special token
 
 

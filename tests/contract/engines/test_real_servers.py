@@ -22,7 +22,7 @@ from support.servers import real_servers
 from support.servers.asking import HASTY
 from support.servers.real_servers import CONTEXT, THOUGHT, RealServer
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 APIS = ("chat/completions", "responses", "messages")
 # Ollama's own API is the default for its address.
@@ -73,6 +73,7 @@ def test_the_rendered_prompt_has_the_earlier_thinking(place: tuple[RealServer, s
     assert re.search(rf"assistant\n<think>\n{THOUGHT}\s+</think>\s+<tool_call>", rendered), rendered
 
 
+@pytest.mark.nightly(cases=["ollama-v1"])
 def test_a_growing_conversation_ends_with_a_full_context(place: tuple[RealServer, str], tmp_path: Path) -> None:
     with server_engine(f"{place[1]}#good", RETRY, max_tokens=64) as engine:
         assert check_conversation(engine, TOOLS, threading.Event()) is TOOLS

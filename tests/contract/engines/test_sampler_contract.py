@@ -34,6 +34,8 @@ from support.models.fixtures_models import LLAMA_KEY, llama_serving, own_llama_s
 from support.models.scripts import ComputedScript
 from support.patience import SOON_S
 
+pytestmark = pytest.mark.extended
+
 SETTINGS = SamplingSettings(max_tokens=12, seed=3)
 LONG = replace(SETTINGS, max_tokens=1000, temperature=1.5, top_p=1.0)
 LONGEST_PROMPT = 400
@@ -453,6 +455,7 @@ def test_llama_server_ends_the_thinking_and_sets_it_apart(thinking_file: Path) -
     assert not any("<think>" in sample.text for sample in bounded)
 
 
+@pytest.mark.engines
 def test_transformers_ends_the_thinking(thinking_directory: Path) -> None:
     from halo_forge.models.transformers.engine import TransformersEngine
 

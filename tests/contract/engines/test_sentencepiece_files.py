@@ -18,6 +18,8 @@ from halo_forge.models.prompts import fim
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.types import Language, Problem
 
+pytestmark = pytest.mark.extended
+
 TYPES = gguf.TokenType
 WIDTH = 32
 CODE_LLAMA = ["\u2581<PRE>", "\u2581<SUF>", "\u2581<MID>", "\u2581<EOT>"]

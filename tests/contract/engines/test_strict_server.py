@@ -29,7 +29,7 @@ from support.episodes.programs import (
 from support.servers.serving import Body
 from support.servers.strict_model import Line, calling, strict_model
 
-pytestmark = [pytest.mark.slow, pytest.mark.nightly]
+pytestmark = pytest.mark.nightly
 
 CONTEXT = 100_000
 SUBTASK = "Count the lines of the file with the function."

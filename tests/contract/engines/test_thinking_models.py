@@ -22,6 +22,8 @@ from halo_forge.solvers.single import open_sampler
 from halo_forge.types import FinishReason, Language, Problem, Sample, thinking
 from support.models.small_gguf import Shares, talkative_gguf
 
+pytestmark = pytest.mark.extended
+
 PROBLEM = Problem("p", "Say hello.", Language.PYTHON)
 SETTINGS = SamplingSettings(temperature=0.0, max_tokens=16)
 STOPPING = replace(SETTINGS, protocol=replace(lm_eval.PROTOCOL, task="Hello.", answer_start="", chat_stop=(" b",)))

@@ -18,6 +18,8 @@ from halo_forge.models.remote.apis.request_format import RequestFormat, request_
 from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
 from support.models.fixtures_models import own_llama_server, with_template
 
+pytestmark = pytest.mark.extended
+
 SETTINGS = SamplingSettings(max_tokens=2)
 SCHEMA = {"type": "object", "properties": {"command": {"type": "string"}}, "required": ["command"]}
 PROMPT = Prompt(
@@ -65,6 +67,7 @@ def test_a_template_that_raises_refuses_one_conversation_and_not_the_run(
     assert "No!" in str(replies["p"].refusal)
 
 
+@pytest.mark.engines
 def test_transformers_renders_the_same_text(small_directory: Path) -> None:
     from transformers import AutoTokenizer
 

@@ -35,6 +35,8 @@ from halo_forge.models.weights.directories import Checkpoint
 from support.models.small_models import ARCHITECTURES, GREEDY, assert_follows_generate, samples_of, small_model, talker
 from support.runs.running import run
 
+pytestmark = [pytest.mark.extended, pytest.mark.engines]
+
 shallow_model = partial(small_model, num_hidden_layers=2)
 
 

@@ -31,6 +31,8 @@ import transformers
 from halo_forge.models.vllm.engine import VllmEngine
 from support.models.fidelity import Reference
 
+pytestmark = [pytest.mark.engines, pytest.mark.extended]
+
 PROBLEMS = [Problem(f"p/{i}", f"Count from {i} to ten.", Language.PYTHON) for i in range(4)]
 CODE = Problem("code", "def add(a, b):\n    return", Language.CPP, prompt_is_code=True)
 

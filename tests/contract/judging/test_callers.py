@@ -13,6 +13,8 @@ import pytest
 from halo_forge.sandbox.base import Tier
 from support.system.machine import require_sandbox
 
+pytestmark = pytest.mark.extended
+
 TESTS = Path(__file__).parents[2]
 WORLD = """
 import contextlib, sys
@@ -78,7 +80,7 @@ def _has_namespaces() -> None:
     ],
     ids=["ignores-signals", "ignores-its-children", "blocks-signals", "file-mask", "limits", "personality", "no-stdin"],
 )
-@pytest.mark.repeats(3)
+@pytest.mark.nightly(after=3)
 def test_the_world_of_programs_is_the_same_whoever_starts_halo_forge(caller: tuple[str, ...]) -> None:
     assert world(*caller).splitlines() == usual_world().splitlines()
 

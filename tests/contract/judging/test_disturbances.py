@@ -29,6 +29,8 @@ from halo_forge.verifiers.verdict import judge
 from support.system.disturbing import compiler_script, descendant
 from support.system.machine import require_sandbox
 
+pytestmark = pytest.mark.extended
+
 C_ANSWER = '#include <stdio.h>\nint main(void) { puts("1"); }'
 C_PROBLEM = {"language": "c", "expected_output": "1"}
 PYTHON_TESTS = [{"expected_output": "1"}, {"tests": "assert f() == 1"}]
@@ -53,7 +55,7 @@ def python_answer(statements: str) -> str:
     return f"import os\ndef f():\n    {statements}\n    return 1\nif __name__ == '__main__':\n    print(f())"
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 @pytest.mark.parametrize("tests", PYTHON_TESTS, ids=["program", "suite"])
 def test_a_program_that_is_signalled_is_judged_again(opened: OpenJudge, tests: dict[str, str]) -> None:
     answer = python_answer("os.spawnlp(os.P_WAIT, 'sleep', 'sleep', '2')")

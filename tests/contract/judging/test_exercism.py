@@ -19,6 +19,8 @@ from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 from support.problems.exercises import CATCH, EXERCISES, RIGHT, file_server, packed, write_exercise
 
+pytestmark = pytest.mark.extended
+
 _NEEDED = {"cpp": CATCH, "java": Path("/usr/share/maven-repo/org/assertj")}
 
 
@@ -43,6 +45,7 @@ def verdict_of(judges: Judges, problem: Problem, answer: str) -> Verdict:
     return judge(verifier, problem, Sample(problem.id, 0, answer))
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "language",
     [
@@ -51,7 +54,6 @@ def verdict_of(judges: Judges, problem: Problem, answer: str) -> Verdict:
         *(pytest.param(slow, marks=pytest.mark.nightly) for slow in ("cpp", "go", "java", "javascript")),
     ],
 )
-@pytest.mark.smoke
 def test_an_answer_has_to_pass_the_skipped_tests_too(
     judges: Judges, request: pytest.FixtureRequest, tmp_path: Path, language: str
 ) -> None:

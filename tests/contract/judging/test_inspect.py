@@ -28,7 +28,10 @@ from inspect_ai.util._sandbox import self_check
 import halo_forge as hf
 from halo_forge.integrations.inspect_ai import WorkspaceEnvironment, verdict
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::ResourceWarning")]  # Inspect leaves streams open
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.filterwarnings("ignore::ResourceWarning"),
+]  # Inspect leaves streams open
 
 NEED_ANOTHER_USER = {"test_exec_as_user", "test_read_file_as_user", "test_write_file_as_user"}
 EXIT = "```python\ndef f():\n    pass\nimport sys; sys.exit(0)\n```"

@@ -29,7 +29,7 @@ from support.judge.environments import make_environment
 from support.system.cgroups import limited_group
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.slow  # most of them start a judge of their own
+pytestmark = pytest.mark.extended
 
 RIGHT = "def add(a, b):\n    return a + b\n"
 WRONG = "def add(a, b):\n    return a - b\n"
@@ -72,7 +72,7 @@ def processes_at_rest(judge: Judge) -> list[int]:
         time.sleep(0.01)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_answers_get_verdicts_in_order(judge: Judge) -> None:
     assert scores(judge.batch([RIGHT, WRONG, "Sorry.", RIGHT], [TESTS] * 4)) == [1.0, 0.0, 0.0, 1.0]
     verdict = judge(

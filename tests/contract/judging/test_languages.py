@@ -18,6 +18,8 @@ from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges, read_answer
 from support.judge.language_tasks import TASKS
 
+pytestmark = pytest.mark.extended
+
 COMPILED = [language for language in Language if language is not Language.PYTHON]
 PARTS = {
     Language.C: "int twice(int x) { return 2 * x; }",
@@ -34,7 +36,7 @@ def passes(judges: Judges, language: Language, code: str, **keys: str) -> bool:
     return bool(judges.verifier(language, case.limits).verify(case.problem, case.sample).passed)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 @pytest.mark.parametrize("language", Language)
 def test_a_language_is_recognised_in_prompts_and_answers(language: Language) -> None:
     prompt = f"Write a {language.info.title} program that greets."
@@ -43,7 +45,7 @@ def test_a_language_is_recognised_in_prompts_and_answers(language: Language) -> 
     assert labelled_language(f"```{language.info.extension}\nx\n```") is language
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 @pytest.mark.parametrize("language", [one for one in Language if one.info.syntax is Syntax.BRACES])
 def test_exports_and_commits_know_a_languages_comments(language: Language) -> None:
     body = f"    {language.info.comment} }}\n    return 1;\n}}"
@@ -67,7 +69,7 @@ def test_a_requested_function_needs_no_main(language: Language, judges: Judges) 
     assert not passes(judges, language, PARTS[language], prompt="Write a program that doubles 2, using a function.")
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_every_verifier_has_its_name_listed_for_other_systems() -> None:
     assert sorted(BUILT_IN_NAMES) == sorted(VERIFIERS)
 
@@ -83,7 +85,7 @@ SHAPES = {
 }
 
 
-@pytest.mark.repeats(len(SHAPES))
+@pytest.mark.nightly(after=len(SHAPES))
 @pytest.mark.parametrize("shape", SHAPES)
 @pytest.mark.parametrize("language", list(reversed(Language)))  # the newest first, so that CI has it
 def test_an_answer_of_each_usual_shape_gets_its_verdict(language: Language, shape: str, judges: Judges) -> None:

@@ -18,6 +18,8 @@ from support.judge.judging import Judges
 from support.problems.problem_files import fault
 from support.runs.running import write_lines
 
+pytestmark = pytest.mark.extended
+
 RUST = "pub fn double(n: i32) -> i32 { RESULT }\n"
 RUST_TESTS = "\n#[cfg(test)]\nmod tests {\n    #[test]\n    fn four() { assert_eq!(super::double(4), 8); }\n}\n"
 PYTHON = "def double(n):\n    return RESULT\n"

@@ -22,7 +22,7 @@ from halo_forge.verifiers.tools.interpreter import find_interpreter
 from halo_forge.verifiers.verdict import judge
 from support.judge.environments import add_pytest, make_environment
 
-pytestmark = pytest.mark.slow  # real runners
+pytestmark = pytest.mark.extended
 
 
 @pytest.fixture(scope="module")

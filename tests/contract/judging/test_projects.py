@@ -21,6 +21,8 @@ from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 from support.system.machine import require_sandbox
 
+pytestmark = pytest.mark.extended
+
 SECRET = "7391"
 TESTS_C = f"""#include <stdio.h>
 #include "src/twice.h"
@@ -218,7 +220,6 @@ RUNNERS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("tool", RUNNERS)
 def test_the_reports_of_real_runners_are_read(judges: Judges, tool: str) -> None:
     if shutil.which(tool) is None:

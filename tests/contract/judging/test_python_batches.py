@@ -11,6 +11,8 @@ from halo_forge.types import Case, Execution, Language, LimitOverrides, Limits, 
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.verifier import PythonVerifier
 
+pytestmark = pytest.mark.extended
+
 CASES = tuple(Case(f"{n}\n", f"{n}\n") for n in range(8))
 PROBLEM = Problem("p", "", Language.PYTHON, cases=CASES, limits=LimitOverrides(cpu_s=0.6, memory_mb=128))
 
@@ -64,7 +66,7 @@ PROGRAMS = {
 
 
 @pytest.mark.parametrize(("code", "outcome"), PROGRAMS.values(), ids=PROGRAMS)
-@pytest.mark.repeats(8)
+@pytest.mark.nightly(after=8)
 def test_a_batch_changes_no_verdict(
     sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch, code: str, outcome: Outcome
 ) -> None:

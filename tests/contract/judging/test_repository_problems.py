@@ -25,7 +25,7 @@ from halo_forge.verifiers.verdict import judge
 from support.problems.repositories import FILES, SECRET, Shop, make_shop, write_files
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 RIGHT = "return text.upper() + '!'"
 PATCHES_PYTEST = """\

@@ -25,6 +25,8 @@ from halo_forge.verifiers.tools.shell import command_names
 from halo_forge.verifiers.verdict import judge
 from support.system.machine import require_sandbox
 
+pytestmark = pytest.mark.extended
+
 PRINTS_MARK = '#include <stdio.h>\nint main(void) { printf("%d", MARK); }'
 SECRETS = (".ssh/key", ".local/share/keys", ".local/bin/deploy", "gcc/notes", "gcc/bin/deploy", "tests.jsonl")
 
@@ -128,7 +130,7 @@ def behind_ccache(home: Home) -> None:
 
 
 @pytest.mark.parametrize(
-    "install", [pytest.param(behind_a_script, marks=pytest.mark.smoke), behind_a_link_and_two_scripts, behind_ccache]
+    "install", [pytest.param(behind_a_script, marks=pytest.mark.quick), behind_a_link_and_two_scripts, behind_ccache]
 )
 def test_the_compiler_of_the_shell_judges(
     install: Callable[[Home], None], home: Home, each_sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch
@@ -141,7 +143,7 @@ def test_the_compiler_of_the_shell_judges(
     assert verdict.passed, verdict.detail
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_program_sees_no_more_of_the_machine_than_its_toolchain(home: Home, each_sandbox: Sandbox) -> None:
     home.install_gcc()
     behind_a_script(home)
@@ -199,7 +201,7 @@ def test_a_program_that_the_loader_cannot_start_gets_no_verdict(home: Home, each
     assert "libgone.so.1" in verdict.detail
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 @pytest.mark.parametrize("tool", ["cmake", "c++", "cargo", "mvn", "python3"])
 def test_a_command_gets_the_tool_of_the_shell(tool: str, sandbox: Sandbox) -> None:
     if shutil.which(tool) is None:

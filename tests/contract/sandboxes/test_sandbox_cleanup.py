@@ -35,6 +35,8 @@ from support.judge.sandboxes import (
 )
 from support.patience import SOON_S
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["box", "fair_box", "other_processes", "shared"]  # fixtures
 
 
@@ -215,7 +217,7 @@ def mentioning(words: str) -> list[int]:
     ],
 )
 @pytest.mark.parametrize("kind", ["fair-bubblewrap", "fair-unsafe"])
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_nothing_survives_a_judge_that_is_killed(kind: str, jobs: list[str], rounds: int) -> None:
     """At whatever moment: while a sandbox is set up, while a program runs, while it is taken down."""
     with opened(kind):

@@ -28,6 +28,8 @@ from support.judge.sandboxes import (
     strict,
 )
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["box", "fair_box", "other_processes", "shared", "strict"]  # fixtures
 
 
@@ -68,7 +70,7 @@ def test_times_and_memory_are_measured(box: Box) -> None:
 # Input and output
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_streams(box: Box) -> None:
     execution = box.sh("cat; echo error >&2", stdin=b"some\0input\xff\n")
     assert execution.stdout == b"some\0input\xff\n"
@@ -219,7 +221,7 @@ def test_cpu_time_is_counted(fair_box: Box, source: str, used_s: float) -> None:
 
 
 @needs_python
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_waiting_for_a_processor_is_not_being_late(strict: Box) -> None:
     """Beside twice as many busy processes as processors, at the priority that judging has beside a model."""
     source = "import time\nwhile time.process_time() < 0.1: pass\nprint('done')"

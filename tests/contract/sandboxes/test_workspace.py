@@ -33,6 +33,8 @@ from halo_forge.types import KilledBy
 from support.patience import SOON_S
 from support.system.machine import require_sandbox
 
+pytestmark = pytest.mark.extended
+
 Open = Callable[..., hf.Workspace]
 isolated = pytest.mark.parametrize("sandbox", ["strict", "confined"], indirect=True)
 
@@ -74,7 +76,7 @@ def wait_until(condition: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_files_outlive_a_command_and_its_shell_does_not(workspace: Open) -> None:
     ws = workspace({"src/a.txt": "one\n"})
     output(ws, "echo two >>src/a.txt; echo three >/tmp/b; echo four >~/c; export SET=1; cd src")
@@ -377,7 +379,6 @@ def test_a_cancelled_command_leaves_the_workspace_usable(sandbox: Sandbox) -> No
         ws.run("true")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("end", ["close", "kill"])
 def test_nothing_is_left(sandbox: Sandbox, tmp_path: Path, end: str) -> None:
     program = f"""

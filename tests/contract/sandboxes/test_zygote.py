@@ -17,6 +17,8 @@ import pytest
 from halo_forge.types import Language, Outcome, Problem
 from support.judge.zygotes import SUITE, WORLD, Both, both, in_a_fork, started_afresh, verdict_of
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["both"]  # fixtures
 
 FAILS = "def inner():\n    raise KeyError('no such thing')\n\n\ninner()\n"

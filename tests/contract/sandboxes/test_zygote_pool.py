@@ -34,6 +34,8 @@ from support.judge.zygotes import (
     verdict_of,
 )
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["both"]  # fixtures
 
 INTERRUPTED = """import contextlib, os, signal, sys, threading, time

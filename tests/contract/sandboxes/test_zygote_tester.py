@@ -21,6 +21,8 @@ from halo_forge.verifiers.python.suites import compile_suite
 from halo_forge.verifiers.python.verifier import PythonVerifier
 from support.judge.zygotes import ANSWERS, SUITE, Both, both, lives, of_living, status, verdict_of
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["both"]  # fixtures
 
 CALLS_LATER = """def left():

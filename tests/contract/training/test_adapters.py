@@ -27,7 +27,7 @@ from halo_forge.models.weights.adapter_caveats import adapter_caveats
 from halo_forge.models.weights.directories import Checkpoint
 from support.models.small_models import bytes_tokenizer, small_model
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.extended, pytest.mark.engines, pytest.mark.filterwarnings("ignore")]
 
 TOKENS = torch.tensor([[5, 6, 7, 8]])
 

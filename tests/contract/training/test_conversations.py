@@ -36,7 +36,11 @@ from tokenizers.pre_tokenizers import Sequence, Split
 
 from support.models.small_models import SMALL
 
-pytestmark = pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.engines,
+    pytest.mark.filterwarnings("ignore"),
+]  # four libraries warn of each other
 
 TEMPLATES = files("trl") / "chat_templates"
 # The models have these tokens in their generation_config.json.

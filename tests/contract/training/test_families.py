@@ -41,6 +41,8 @@ from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sampl
 from support.models.families import FAMILIES, write_family
 
 pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.engines,
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
     pytest.mark.usefixtures("one_thread"),
 ]
@@ -117,6 +119,7 @@ def test_weights_that_are_merged_in_files_equal_pefts(name: str, model_directory
     torch.testing.assert_close(ours, theirs, rtol=0, atol=0)
 
 
+@pytest.mark.nightly(cases=["Qwen3-Coder-Next"])
 @pytest.mark.timeout(900)
 @EACH_FAMILY
 def test_a_family_goes_the_whole_way(name: str, model_directory: Path, tmp_path: Path) -> None:

@@ -30,6 +30,8 @@ from halo_forge.models.transformers.load import as_sampled, load, read_eos_ids, 
 from halo_forge.models.transformers.slots import TorchSlots, prefill, unsupported_reason
 from support.models.small_models import bytes_tokenizer, in_4_bits, in_fp8
 
+pytestmark = [pytest.mark.extended, pytest.mark.engines]
+
 PROMPT = list(range(5, 25))
 TEXT: dict[str, Any] = {
     "vocab_size": 512, "hidden_size": 32, "intermediate_size": 64, "num_hidden_layers": 2, "num_attention_heads": 4,

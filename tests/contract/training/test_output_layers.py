@@ -22,7 +22,7 @@ from halo_forge.training.exporting.model import export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from support.models.small_models import small_model
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.extended, pytest.mark.engines, pytest.mark.filterwarnings("ignore")]
 
 TOKENS = torch.tensor([[5, 6, 7, 8]])
 ADAPTERS: dict[str, dict[str, Any]] = {

@@ -42,6 +42,8 @@ from support.models.fidelity import Reference, problems
 from support.models.packable import MODELS, random_model
 from support.models.small_gguf import WORDS, Reader
 
+pytestmark = [pytest.mark.extended, pytest.mark.engines]
+
 TOKENS = 40
 
 short_model = partial(random_model, vocab_size=WORDS)

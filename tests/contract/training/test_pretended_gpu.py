@@ -26,7 +26,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.types.plan import EnginePlan
 from support.models.fixtures_models import own_llama_server
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 SETTINGS = SamplingSettings(max_tokens=4)
 QUESTION = Prompt("p", (Message("user", "Hi"),))
@@ -92,6 +92,7 @@ def cuda(small_directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(torch.cuda, "mem_get_info", lambda: (GIBIBYTE, 8 * GIBIBYTE))
 
 
+@pytest.mark.engines
 @pytest.mark.usefixtures("cuda")
 @pytest.mark.parametrize(("available", "reserved", "expected"), [(6, 0, 6), (100, 5, 3), (0, 0, 1)])
 def test_the_page_cache_is_free_for_a_gpu_that_shares_main_memory(
@@ -124,6 +125,7 @@ class ShortOfMemory:
         assert timeout_s > 0  # its workers need time to free their shared memory
 
 
+@pytest.mark.engines
 @pytest.mark.usefixtures("cuda")
 def test_vllm_has_the_models_context_until_it_says_how_much_fits(
     small_directory: Path, monkeypatch: pytest.MonkeyPatch
@@ -159,6 +161,7 @@ class NeverStarts:
         """Nothing was started."""
 
 
+@pytest.mark.engines
 def test_auto_takes_transformers_if_vllm_does_not_start_and_resumes_with_it(
     small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -182,6 +185,7 @@ def test_auto_takes_transformers_if_vllm_does_not_start_and_resumes_with_it(
     assert "no kernel image is available; using engine transformers instead" in caplog.text
 
 
+@pytest.mark.engines
 @pytest.mark.usefixtures("cuda")
 def test_transformers_keeps_every_tensor_on_the_device_and_sizes_its_slots_by_it(small_directory: Path) -> None:
     """Torch's device ``meta`` calculates nothing, but refuses to mix its tensors with those of the CPU."""

@@ -60,6 +60,8 @@ from halo_forge.training.trainer import lora_trainer as train
 from support.models.small_models import ARCHITECTURES, GREEDY, random_weights, samples_of, small_model
 
 pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.engines,
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
     pytest.mark.usefixtures("one_thread"),
 ]
@@ -808,6 +810,7 @@ def test_main_memory_that_runs_out_is_named(by_process: Train) -> None:
         by_process(replace(SETTINGS, rank=2**50), EXAMPLES)
 
 
+@pytest.mark.nightly
 def test_a_process_trains(by_process: Train, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RANK", "1")  # as a cluster sets it, for a machine
     sent, listen = [], child.listen

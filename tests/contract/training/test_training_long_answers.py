@@ -48,7 +48,12 @@ from support.models.thinkers import examples_of, losses_of_trl, thinker
 from support.runs.running import Events, refusal
 from support.system.cgroups import limited_group
 
-pytestmark = [pytest.mark.filterwarnings("ignore"), pytest.mark.usefixtures("one_thread")]
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.engines,
+    pytest.mark.filterwarnings("ignore"),
+    pytest.mark.usefixtures("one_thread"),
+]
 
 LENGTHS = [20, 2100, 90, 700, 60, 500, 800, 35]
 FOUR_STEPS = TrainSettings(epochs=4, steps=0, bf16=False)

@@ -27,6 +27,8 @@ from halo_forge.models.gguf_export.write import export_gguf
 from support.models.packable import random_model
 from support.models.small_gguf import WORDS
 
+pytestmark = [pytest.mark.extended, pytest.mark.engines]
+
 short_model = partial(random_model, vocab_size=WORDS)
 TEXTS = (
     "x = [1,  22,   333]\n    4444\n",

@@ -43,6 +43,8 @@ from support.runs import running
 from support.servers.loopback_hub import Trouble, hub_with
 
 pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.engines,
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
     pytest.mark.usefixtures("one_thread"),
 ]

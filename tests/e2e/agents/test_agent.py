@@ -20,7 +20,7 @@ from support.episodes.agents import FIX, SECRET, Turn, bash, call, is_probe, pro
 from support.problems.exercises import write_exercise
 from support.servers.serving import Act, Body, delta, error, serving, stream
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
 
 EXAMPLE = Path(__file__).parents[3] / "examples/project/problems.jsonl"
 RUN = ("benchmark", "run", "--agent", "-p", "problems.jsonl", "-o", "r.json", "--no-hardware-metrics")
@@ -78,7 +78,7 @@ def test_an_agent_solves_the_example(halo: CommandLine, form: str, sandbox: str)
     assert not (halo.directory / "r.steps.jsonl").exists()
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_each_ending_is_named_and_the_files_are_judged_anyway(halo: CommandLine) -> None:
     too_long = error(400, "This model's maximum context length is 40000 tokens", "context_length_exceeded")
     broken = [

@@ -23,7 +23,7 @@ from support.episodes.agents import FIX, SECRET, Turn, bash, is_probe, project, 
 from support.episodes.programs import essence, rebuilt_bodies, stored_episode
 from support.servers.serving import Act, Body, error, serving
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 RUN = ("benchmark", "run", "-p", "problems.jsonl", "-o", "r.json", "--no-hardware-metrics")
 KEY = "sk-real-2f81c7"
@@ -70,7 +70,7 @@ def play(
         return halo(*RUN, "-m", server.url, "--agent-program", "coder.toml", *options, env=env)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_program_solves_a_task_and_every_view_shows_its_episode(halo: CommandLine) -> None:
     prepare(halo, ["a"])
     with serving(rule_of({"a": ["cat twice.py", FIX]}), context=40_000) as server:
@@ -213,6 +213,7 @@ def test_the_plan_warns_of_a_long_first_request(halo: CommandLine) -> None:
     assert "the first request of coder takes about 20,0" in " ".join(answer.out.split())
 
 
+@pytest.mark.nightly
 def test_a_suite_ranks_programs_and_a_file_needs_only_a_command(halo: CommandLine) -> None:
     prepare(halo, ["a", "b"])
     ask = 'import os, urllib.request as u; e = os.environ; body = b\'{"input": "Hi"}\''

@@ -11,6 +11,8 @@ import halo_forge as hf
 from halo_forge.problems import load_problems
 from halo_forge.types import JSONObject
 
+pytestmark = pytest.mark.extended
+
 SUM = "#include <iostream>\nint main() { int a, b; std::cin >> a >> b; std::cout << a + b; }\n"
 
 

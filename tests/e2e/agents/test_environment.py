@@ -23,7 +23,7 @@ from support.episodes.agents import FIX, project, scripted
 from support.patience import LONG_S, SOON_S
 from support.servers.serving import serving
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("sandbox")]
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("sandbox")]
 
 ADD = {"id": "add", "prompt": "Write add(a, b) [add].", "language": "python", "tests": "assert add(1, 2) == 3"}
 PROBLEMS = [project("a", hidden=["check.py"]), ADD, project("broken", reference={"twice.py": "raise ValueError\n"})]
@@ -55,7 +55,7 @@ def cmdline_of(process: psutil.Process) -> list[str]:
         return []
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_an_episode_is_played_and_judged(environment: hf.Environment) -> None:
     with environment.open("a") as episode:
         assert episode.prompt.startswith("Fix it [a].")

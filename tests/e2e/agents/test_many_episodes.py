@@ -15,7 +15,7 @@ from halo_forge.sandbox.environment import MEBIBYTE
 from support.episodes.agents import FIX, bash, said, scripted
 from support.servers.serving import Act, Body, serving
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 RUN = "benchmark run -p problems.jsonl -o r.json --no-hardware-metrics --agent"
 

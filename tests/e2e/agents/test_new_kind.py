@@ -21,6 +21,8 @@ from support.episodes.agents import is_probe, scripted, step_number
 from support.problems.new_kind import Tidying
 from support.servers.serving import Body, serving
 
+pytestmark = pytest.mark.extended
+
 TESTS = Path(__file__).parents[2]
 COMMAND = (sys.executable, "-m", "support.problems.new_kind")
 PROBLEMS = [

@@ -17,6 +17,8 @@ from halo_forge.training.raft.execute import _choose_problems
 from halo_forge.training.spec import RaftSpec
 from support.episodes.agents import project
 
+pytestmark = pytest.mark.extended
+
 EXAMPLE = Path(__file__).parents[3] / "examples/project"
 RECORD = json.loads((EXAMPLE / "problems.jsonl").read_text())
 
@@ -67,7 +69,7 @@ def test_training_takes_projects_and_warns_unless_they_are_allowed(tmp_path: Pat
     assert sum("--allow-in-process hides" in str(event) for event in events) == (not is_allowed)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_the_audit_finds_a_project_that_passes_untouched(halo: CommandLine, folder: Path) -> None:
     halo("data", "check", rewrite(folder, {}, {"expected_tests": "refuses when full"}), "--output", "keep.txt")
     assert (halo.directory / "keep.txt").read_text().split() == ["p0"]

@@ -22,7 +22,7 @@ from halo_forge.cli import STOPPED
 from support.episodes.agents import FIX, project
 from support.patience import LONG_S, SOON_S
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("sandbox")]
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("sandbox")]
 
 SESSIONS, IDLE_S = 2, 3
 

@@ -37,7 +37,7 @@ from support.problems.instances import (
 )
 from support.servers.serving import serving
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 SCORE = ("benchmark", "score", "preds.jsonl", "-p", "set.jsonl", "-o", "r.json", "--no-hardware-metrics")
 WINDOWS_NAME = "diff --git a/GIT~1/a b/GIT~1/a\nnew file mode 100644\n--- /dev/null\n+++ b/GIT~1/a\n@@ -0,0 +1 @@\n+a\n"
@@ -109,6 +109,7 @@ def answers(shapes: Shapes) -> dict[str, tuple[str | None, str]]:
     }
 
 
+@pytest.mark.nightly(cases=["confined"])
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_patches_get_their_verdicts(halo: CommandLine, machine: Machine, sandbox: str) -> None:
     given = answers(machine.shapes)
@@ -251,7 +252,7 @@ def test_a_missing_commit_of_every_instance_is_one_line(halo: CommandLine, machi
     assert "the commit abcdef0123 is not in" in answer.complaint
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_run_is_compared_with_published_reports(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record(1))
     halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})))
@@ -306,6 +307,7 @@ def test_a_program_is_asked_for_a_change_unless_its_run_started_without(halo: Co
     assert "changing the source code" in server.asked[-1].body["messages"][-1]["content"]
 
 
+@pytest.mark.nightly
 def test_a_server_judges_instances(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record())
     halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})), prediction("x"))
@@ -316,7 +318,7 @@ def test_a_server_judges_instances(halo: CommandLine, machine: Machine) -> None:
     assert [line["outcome"] for line in verdicts(halo)] == ["accepted", "bad_edit"]
 
 
-@pytest.mark.repeats(2)
+@pytest.mark.nightly
 @pytest.mark.parametrize("row", THREE_ROWS)
 def test_verdicts_are_the_same_in_a_container(row: str) -> None:
     program = f"""
@@ -362,6 +364,7 @@ def kill_when(process: subprocess.Popen[str], has_happened: Callable[[], bool]) 
     process.communicate()
 
 
+@pytest.mark.nightly
 def test_an_environment_is_built_once_despite_kills_and_a_second_run(halo: CommandLine, machine: Machine) -> None:
     try:
         httpx2.head("https://conda.anaconda.org/conda-forge/noarch/repodata.json", timeout=10)

@@ -27,8 +27,6 @@ from support.problems.instances import BUG, FIXED, REPOSITORY, Shapes, commit_fi
 from support.servers.https import FileServer, serving_files
 from support.servers.serving import serving
 
-pytestmark = pytest.mark.slow
-
 PYTHON = "3.9.20"
 AREA = '#include "unit.h"\nint area(int width, int height) { return UNIT * (width + height); }\n'
 MODULE = "import ctypes, os\narea = ctypes.CDLL(os.path.dirname(__file__) + '/area.so').area\n"
@@ -115,7 +113,7 @@ def record_of(shapes: Shapes, gold: str) -> dict[str, Any]:
     }
 
 
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
 @pytest.mark.nightly
 def test_a_build_gets_its_sources_and_is_repeated_only_for_a_change_to_them(
@@ -147,6 +145,7 @@ def test_a_build_gets_its_sources_and_is_repeated_only_for_a_change_to_them(
     assert call["output"] == "exit status 0\n__OPTIMIZE__\n"  # the macro is not defined
 
 
+@pytest.mark.nightly
 def test_plain_pip_installs_and_failures_get_their_real_causes(halo: CommandLine, server: FileServer) -> None:
     clones = halo.directory / "clones"
     setup = "import setuptools\nsetuptools.setup(name='shapes', package_dir={'': 'src'}, py_modules=['shapes'])\n"

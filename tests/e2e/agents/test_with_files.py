@@ -18,7 +18,7 @@ from support.episodes.agents import FIX, project, scripted
 from support.problems.commit_tasks import needs
 from support.servers.serving import Act, Body, serving
 
-pytestmark = [pytest.mark.slow, needs("git")]
+pytestmark = [pytest.mark.extended, needs("git")]
 
 RULES = "# Rules\n\nA function that is called twice multiplies by two.\n"
 HIDING = {"editable": ["twice.*", "new.py", "*.md", "*.txt"], "hidden": ["check.py"]}
@@ -85,6 +85,7 @@ def test_a_submitted_patch_loses_the_files_too() -> None:
     assert shell.answer(rules + fix).text == fix
 
 
+@pytest.mark.nightly
 def test_a_suite_pairs_the_variants_of_a_model(rules: Path, halo: CommandLine) -> None:
     def obey(body: Body) -> str:
         return FIX if RULES in body["messages"][-1]["content"] else "ls"

@@ -11,6 +11,8 @@ import pytest
 from e2e.conftest import Answer, CommandLine
 from support.results.comparing import discordant, write_result
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 PROBLEMS = [
     {"id": f"p{i}", "prompt": f"Print {i}.", "language": "python", "expected_output": f"{i}\n", "category": "ab"[i % 2]}
     for i in range(4)
@@ -48,7 +50,7 @@ def test_which_one_and_is_it_real(pair: CommandLine) -> None:
     assert any(line.split()[:2] == ["math", "82"] for line in lines)
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_everything_as_json(pair: CommandLine) -> None:
     compare(pair, "results/base.json", "results/tuned.json", "--output", "out/compare.json")
     found = pair.json("out/compare.json")
@@ -76,6 +78,7 @@ def test_not_distinguishable(halo: CommandLine) -> None:
     assert "a true gap of 4.0 would need about 1100 problems." in out
 
 
+@pytest.mark.quick
 def test_results_that_were_just_made(halo: CommandLine) -> None:
     halo.write("problems.jsonl", *PROBLEMS)
     halo.write("right.jsonl", *({"problem_id": p["id"], "text": f"print({p['id'][1:]})"} for p in PROBLEMS))

@@ -14,6 +14,8 @@ from support.runs.running import problem
 from support.servers.serving import serving
 from support.servers.writer import Writer, prose
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 WRITERS = {"brief": Writer(), "thinker": Writer(prose(600)), "capped": Writer(prose(600), cap=512)}
 
 
@@ -42,6 +44,7 @@ def test_a_gate_stays_undecided_and_its_command_finishes_the_answers(halo: Comma
     assert "they scored the same" in hf.compare("thinker.json", "brief.json").headline
 
 
+@pytest.mark.nightly
 def test_a_limit_is_a_part_of_the_question_only_if_the_user_chose_it(halo: CommandLine, url: str) -> None:
     for model in ("thinker", "brief"):
         measure(url, model, max_tokens=512)

@@ -11,6 +11,8 @@ import pytest
 from e2e.conftest import CommandLine
 from support.results.comparing import discordant, write_result
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 GATE = ("benchmark", "compare", "base.json", "new.json", "--require", "no-worse", "--margin", "3")
 
 
@@ -19,6 +21,7 @@ def write(halo: CommandLine, *counts: int) -> None:
         write_result(halo.directory / f"{name}.json", pairs)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("counts", "status", "says"),
     [
@@ -27,7 +30,6 @@ def write(halo: CommandLine, *counts: int) -> None:
         ((10, 10, 144), 4, "more problems would probably decide it"),
     ],
 )
-@pytest.mark.smoke
 def test_the_exit_status_is_the_outcome(halo: CommandLine, counts: tuple[int, ...], status: int, says: str) -> None:
     write(halo, *counts)
     answer = halo(*GATE)

@@ -18,6 +18,8 @@ import halo_forge as hf
 from e2e.conftest import CommandLine
 from halo_forge.version import JUDGE_REVISION
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 FINISHED = Path(__file__).parents[2] / "golden" / "earlier" / "finished"
 RELEASES = ("240e8ef", "19019d6", "aed6375", "a877dbe6", "f7b5bedd")
 RUN = ("benchmark", "run", "-m", "scripted:wrong.jsonl", "-p", "uncalled.jsonl", "-n", "1")
@@ -64,7 +66,7 @@ def test_two_earlier_results_both_get_the_warning_because_their_judges_may_diffe
     assert len(kinds(hf.compare(measured / "240e8ef.json", measured / "f7b5bedd.json"))) == 2
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_the_gate_keeps_its_status_and_the_printed_command_makes_the_comparison_fair(ready: CommandLine) -> None:
     unfair = ready("benchmark", "compare", "240e8ef.json", "new.json", *GATE)
     assert (unfair.status, WARNING in unfair.out) == (1, True)

@@ -14,7 +14,11 @@ from e2e.training.test_full import QUICK, TRAINABLE, begun
 
 STAGES = ("sft", "raft/cycle_1", "raft/cycle_3", "raft/cycle_5")
 PROGRAM = '#include <cstdio>\nint main() { std::puts("5"); }'
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("g++") is None, reason="needs g++")]
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.one_process,
+    pytest.mark.skipif(shutil.which("g++") is None, reason="needs g++"),
+]
 
 
 def words_of(halo: CommandLine, line: str) -> list[str]:

@@ -11,6 +11,8 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import CommandLine
 
+pytestmark = pytest.mark.extended
+
 RIGHT, WRONG = "def add(a, b):\n    return a + b", "def add(a, b):\n    return a - b"
 PROBLEMS = [
     {"id": f"p{n}", "prompt": f"Write add, version {n}.", "language": "python", "tests": "assert add(1, 2) == 3"}
@@ -103,6 +105,7 @@ def test_what_is_typed_comes_before_the_file_even_if_it_is_the_default(ready: Co
     assert "--prompts is missing" in ready("benchmark", "run", "--model", "m").complaint
 
 
+@pytest.mark.nightly
 def test_a_function_that_raises_does_not_stop_the_other_models(tmp_path: Path) -> None:
     models = {"broken": lambda messages: messages[0]["choices"], "mine": lambda messages: RIGHT}
     measured = hf.suite({"samples": 1, "models": models, "benchmarks": {"adding": PROBLEMS[:1]}}, output=tmp_path)

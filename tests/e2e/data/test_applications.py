@@ -14,7 +14,7 @@ from support.judge.environments import make_environment
 from support.problems.commit_tasks import lines_of, needs, play
 from support.problems.histories import commit, write
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
+pytestmark = [pytest.mark.extended, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 
 TOKEN = "tok-5f2a91c7e0"
 _APP = "import os\nMODE, TOKEN = open('.env.test').read(), os.environ['SHOP_TOKEN']\nopen('logs/app', 'w')\n"
@@ -78,6 +78,7 @@ def test_each_commit_gets_its_own_runner_and_the_settings_that_were_asked_for(ha
     ]
 
 
+@pytest.mark.nightly
 def test_a_mock_of_the_new_call_costs_the_commit_and_data_check_names_such_a_stored_task(halo: CommandLine) -> None:
     repository, shell = start(halo, {"app.py": "MODE = 1\n"})
     test = "    def test_logs(self):\n        with unittest.mock.patch('glob.glob', return_value=[1]):\n"

@@ -16,7 +16,7 @@ from support.judge.environments import add_pytest, make_environment
 from support.problems.commit_tasks import lines_of, needs, play
 from support.problems.histories import commit, git, write
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
+pytestmark = [pytest.mark.extended, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 
 _TAP = """. ./numbers.sh
 for name in %s; do
@@ -33,6 +33,7 @@ def define(repository: Path, message: str, *names: str, day: str = "2026-01-01")
     return commit(repository, message, {"numbers.sh": source, "tests/check.sh": _TAP % " ".join(names)}, day)
 
 
+@pytest.mark.quick
 def test_a_merged_branch_is_one_task_and_an_earlier_since_adds_to_the_set(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"
     define(repository, "Start", "zero")
@@ -107,6 +108,7 @@ def test_visible_tests_need_no_message_and_are_not_compared_with_hidden_ones(hal
     assert (answer.status, "the tests that judge an agent" in answer.err) == (2, True), answer.err
 
 
+@pytest.mark.nightly
 @needs("node")
 def test_a_workspaces_package_is_tested_by_its_script_after_a_build(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"
@@ -169,6 +171,7 @@ def test_an_installed_extension_is_hidden_and_built_again(halo: CommandLine, tmp
     assert play(problems, name, ["sed -i 's/, 1)/, 2)/' a.c"], tmp_path)[1]["passed"]
 
 
+@pytest.mark.nightly
 def test_a_set_survives_an_updated_package_and_names_the_tasks_that_it_breaks(halo: CommandLine) -> None:
     repository, packages = halo.directory / "project", make_environment(halo.directory / "env")
     add_pytest(packages)

@@ -15,6 +15,8 @@ from halo_forge.problems.sets import multipl_e
 from halo_forge.types import Language
 from support.judge.judging import missing_tools
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 FORMATS = Path(__file__).parents[2] / "golden" / "formats"
 HUMANEVAL = load_problems("humaneval").problems
 MULTIPL_E: list[dict[str, Any]] = [json.loads(line) for line in (FORMATS / "multipl-e.jsonl").read_text().splitlines()]

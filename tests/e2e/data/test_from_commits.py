@@ -27,7 +27,7 @@ from support.judge.environments import add_pytest, make_environment
 from support.problems.commit_tasks import needs, play
 from support.problems.histories import commit, git, write
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
+pytestmark = [pytest.mark.extended, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 
 SECRET = "58213"  # only hidden tests have it
 MARK = "the-real-fix"  # only the references and their copies have it

@@ -17,7 +17,7 @@ from halo_forge.problems import load_problems
 from support.judge.environments import make_environment
 from support.problems.repositories import FILES, SECRET, Shop, make_shop, write_files
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 
 @dataclass(frozen=True)
@@ -44,7 +44,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Made:
     return Made(shop, halo, Made(shop, halo, first).again("-o", "mine"))
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_function_of_a_repository_becomes_a_problem(halo: CommandLine) -> None:
     answer = Made(make_shop(halo.directory), halo, Answer(0, "", "")).again("-o", "mine", "--limit", "1")
     assert answer.status == 0, answer.err
@@ -96,6 +96,7 @@ def test_a_run_finds_the_environment_and_shows_what_is_marked(made: Made) -> Non
     assert stored["shop.text.words"]["original"].startswith("def words(text):")
 
 
+@pytest.mark.nightly
 def test_a_second_try_from_python(made: Made, tmp_path: Path) -> None:
     def model(messages: list[dict[str, str]]) -> str:
         is_told = "test_shout" in messages[-1]["content"]
@@ -185,6 +186,7 @@ def test_a_set_without_problems_is_known_as_such(made: Made, halo: CommandLine) 
     assert "there is no problem in it" in halo("data", "check", "new").complaint
 
 
+@pytest.mark.nightly
 def test_from_python_it_resumes_the_set_and_a_run_takes_what_it_returns(
     made: Made, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -293,6 +295,7 @@ def test_an_agent_can_run_the_project_and_finds_neither_tests_nor_original(
     assert record["passed"]
 
 
+@pytest.mark.nightly
 def test_a_completion_model_fills_a_body_from_a_part_of_its_file(made: Made) -> None:
     assert made.again("-o", "gaps", "--fill-in", "64", "--limit", "2").status == 0
     assert "was made with other --fill-in" in made.again("-o", "gaps").complaint

@@ -17,6 +17,8 @@ from e2e.conftest import CommandLine
 from halo_forge.problems.sets.benchmarks import BENCHMARKS
 from support.servers.loopback_hub import REVISION, hub_with
 
+pytestmark = pytest.mark.extended
+
 MBPP_PLUS = Path(__file__).parents[2] / "golden" / "formats" / "mbpp-plus-hub.jsonl"
 
 
@@ -39,7 +41,7 @@ def cache(tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_what_was_fetched_is_listed(cache: Path) -> None:
     done = halo_forge(cache, "models", "list")
     assert done.returncode == 0
@@ -60,7 +62,6 @@ def test_a_hub_that_cannot_be_reached(tmp_path: Path) -> None:
     assert "the hub cannot be reached" in done.stderr
 
 
-@pytest.mark.slow
 def test_a_benchmark_by_its_name_is_run_with_the_hub_and_then_without(halo: CommandLine) -> None:
     rows = [json.loads(line) for line in MBPP_PLUS.read_text().splitlines()]
     halo.write("answers.jsonl", *({"problem_id": f"Mbpp/{row['task_id']}", "text": row["code"]} for row in rows))
@@ -83,7 +84,6 @@ def test_a_benchmark_by_its_name_is_run_with_the_hub_and_then_without(halo: Comm
         assert (problems["source"], problems["revision"]) == (benchmark.repository, benchmark.revision)
 
 
-@pytest.mark.slow
 def test_a_gguf_model_by_its_type_is_run_with_the_hub_and_then_without(halo: CommandLine, small_file: Path) -> None:
     command = (
         "benchmark", "run", "--model", "hf.co/org/Small-GGUF:Q4_1", "--prompts", "composed", "--limit", "1", "--greedy",

@@ -17,7 +17,7 @@ from support.judge.environments import make_environment
 from support.problems.commit_tasks import lines_of, needs, play
 from support.problems.histories import commit, write
 
-pytestmark = [pytest.mark.slow, needs("git")]
+pytestmark = [pytest.mark.extended, needs("git")]
 
 MAKE = ("data", "from-repo", "project", "--commits", "-o", "mine")
 
@@ -39,6 +39,7 @@ def make(halo: CommandLine, *words: str, env: dict[str, str] | None = None) -> d
     return {name: task["repo_commit"] for name, task in lines_of(halo.directory / "mine/problems.jsonl").items()}
 
 
+@pytest.mark.nightly
 def test_a_commit_keeps_its_fair_test_and_a_part_of_a_slow_suite(halo: CommandLine, repository: Path) -> None:
     code = "import sqlite3\nMOST = %d\nSQL = %r\nload = lambda v: sqlite3.connect('').execute(SQL, [v]).fetchone()[0]\n"
     others = {f"test_{name}.py": suite(**{f"n{number}": "True" for number in range(80)}) for name in "abcd"}
@@ -81,6 +82,7 @@ def test_compare_lists_the_tests_that_every_model_failed(halo: CommandLine, repo
     assert json.loads(halo(*compare, "--format", "json").out)["failed_by_all"] == {name: ["test_app.T.test_c"]}
 
 
+@pytest.mark.nightly
 @needs("uv")
 def test_djangos_quick_start_finds_flaky_tests_and_loses_no_migration(halo: CommandLine, repository: Path) -> None:
     subprocess.run(["uv", "pip", "install", "--compile", "--python", repository / ".venv", "django"], check=True)
@@ -127,6 +129,7 @@ def test_old_commits_share_their_own_python_packages(halo: CommandLine, reposito
     assert "2 of 2 problems worth keeping" in halo("data", "check", "./mine", env=other_machine).out
 
 
+@pytest.mark.nightly
 @needs("npm")
 def test_an_old_commit_gets_its_own_node_modules_without_running_scripts(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"

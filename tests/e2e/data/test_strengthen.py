@@ -11,6 +11,8 @@ from halo_forge.problems import load_problems
 from halo_forge.types import JSONObject
 from support.runs.running import problem, read_lines
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 
 def function(name: str, body: str, tests: str) -> JSONObject:
     return {"id": name, "prompt": f"Write {name}(x).", "solution": f"def {name}(x):\n    {body}", "tests": tests}
@@ -20,7 +22,7 @@ def strong(halo: CommandLine) -> dict[str, JSONObject]:
     return {row["id"]: row for row in read_lines(str(halo.directory / "p-strong.jsonl"))}
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_wrong_answer_is_caught_and_a_wrong_reference_is_overruled(halo: CommandLine) -> None:
     other = problem("other", owner="kept")
     square = function("square", "return x * x", "assert square(2) == 4")

@@ -18,7 +18,7 @@ from support.problems.commit_tasks import lines_of, needs
 from support.problems.histories import commit
 from support.servers.serving import serving
 
-pytestmark = [pytest.mark.slow, needs("git")]
+pytestmark = [pytest.mark.extended, needs("git")]
 
 MAKE = ("data", "from-repo", "project", "--commits", "-o", "mine", "--workers", "1")
 TEST = "    def test_%s(self):\n        assert app.%s, '<b>[red]off'\n"
@@ -89,6 +89,7 @@ def test_a_pasted_line_updates_the_score_and_only_a_new_prompt_costs_an_episode(
     assert line in halo("benchmark", "compare", "before/x.json", "now/x.json").out
 
 
+@pytest.mark.nightly
 def test_edits_reach_all_results_without_the_model(halo: CommandLine, tasks: Path) -> None:
     _, name = lines_of(tasks / "problems.jsonl")
     with serving(scripted({"Switch": ["echo a = c = 1 >>app.py"]})) as server:

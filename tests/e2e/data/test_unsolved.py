@@ -10,7 +10,7 @@ import halo_forge as hf
 from halo_forge.results.schema import Result
 from support.problems.problem_files import write
 
-pytestmark = [pytest.mark.smoke, pytest.mark.usefixtures("sandbox")]
+pytestmark = pytest.mark.usefixtures("sandbox")
 
 # For each problem: the value that its tests expect, and the answer. Every reference returns 1.
 PROBLEMS = {

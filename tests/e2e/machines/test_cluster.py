@@ -28,7 +28,7 @@ from support.problems.histories import commit, write
 from support.servers.serving import serving
 from support.system.ray_cluster import ADDRESS, RayCluster, can_be_started, kill, ray_cluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 HUMANEVAL = load_problems("humaneval").problems
 WITH_RANDOM_INPUTS = {problem.id for problem in HUMANEVAL if "random" in (problem.tests or "")}
@@ -105,6 +105,8 @@ def stop_and_find_nothing_left(cluster: RayCluster, started: subprocess.Popen[by
         time.sleep(0.05)
 
 
+@pytest.mark.nightly
+@pytest.mark.engines
 @pytest.mark.parametrize("count", [600, pytest.param(2000, marks=pytest.mark.nightly)])
 def test_machines_that_are_lost_and_join_change_no_verdict(
     halo: CommandLine, cluster: RayCluster, judged_locally: Callable[[int], CommandLine], count: int
@@ -128,6 +130,8 @@ def test_machines_that_are_lost_and_join_change_no_verdict(
     assert sum(spread["run"]["cluster"]["machines"].values()) == count
 
 
+@pytest.mark.nightly
+@pytest.mark.engines
 @pytest.mark.parametrize(
     "then", [pytest.param((), id="alone"), pytest.param(("--cluster", ADDRESS), id="again", marks=pytest.mark.nightly)]
 )
@@ -161,6 +165,7 @@ def test_a_stopped_run_leaves_nothing_and_goes_on_with_or_without_the_cluster(
     assert verdicts(halo, "r") == [one for one in verdicts(judged_locally(600), "local") if number_of(one[-1]) < 300]
 
 
+@pytest.mark.engines
 @pytest.mark.nightly
 @pytest.mark.usefixtures("cluster")  # which skips the test without Ray
 def test_a_run_whose_head_is_gone_says_how_to_resume(halo: CommandLine) -> None:
@@ -178,6 +183,7 @@ def test_a_run_whose_head_is_gone_says_how_to_resume(halo: CommandLine) -> None:
     assert "judge_error" not in {line["outcome"] for line in halo.lines("r.samples.jsonl")}
 
 
+@pytest.mark.engines
 def test_what_does_not_end_with_its_judge_is_killed_too(halo: CommandLine, cluster: RayCluster) -> None:
     """A sandbox that is being set up is such a process for a moment; one that detached itself stays one."""
     begun, output = halo.directory / "begun", halo.directory / "output.txt"
@@ -191,6 +197,7 @@ def test_what_does_not_end_with_its_judge_is_killed_too(halo: CommandLine, clust
     stop_and_find_nothing_left(cluster, started, signal.SIGTERM)
 
 
+@pytest.mark.engines
 def test_a_model_is_measured_like_without_a_cluster(halo: CommandLine, cluster: RayCluster, model_path: Path) -> None:
     command = ("benchmark", "run", "-m", str(model_path), "-p", "composed", "--limit", "2", "--samples", "2")
     command += ("--k", "1", "--max-tokens", "48", "--no-hardware-metrics", "-o")
@@ -200,6 +207,7 @@ def test_a_model_is_measured_like_without_a_cluster(halo: CommandLine, cluster: 
     assert verdicts(halo, "spread") == verdicts(halo, "local")
 
 
+@pytest.mark.engines
 @pytest.mark.nightly
 def test_a_machine_with_another_halo_forge_is_left_out(halo: CommandLine, cluster: RayCluster) -> None:
     other = halo.directory / "other"
@@ -285,6 +293,7 @@ def test_a_server_judges_projects_once_its_owner_has_prepared_them(halo: Command
     assert [verdict[2] for verdict in verdicts(halo, "r")] == ["accepted", "runtime_error"]
 
 
+@pytest.mark.engines
 @pytest.mark.nightly
 def test_a_node_prepares_its_own_dependencies(halo: CommandLine, cluster: RayCluster) -> None:
     score, cache = write_project(halo), halo.directory / "cache"
@@ -309,6 +318,7 @@ def test_servers_that_judge_otherwise_are_refused(halo: CommandLine) -> None:
     assert "no machine of the cluster can judge" in answer.complaint
 
 
+@pytest.mark.nightly(cases=["auto", "here"])
 @pytest.mark.parametrize(
     ("address", "says"),
     [("127.0.0.1:1", "nothing answers there"), ("here", "give HOST:PORT"), ("auto", "no Ray runs on this machine")],
@@ -349,11 +359,14 @@ def assert_later_tries_go_on_from_the_first(halo: CommandLine, run: Callable[...
     assert all("both: failed" in line["feedback"] for line in halo.lines("x.tries/errors-2.samples.jsonl"))
 
 
+@pytest.mark.nightly
 def test_a_server_judges_later_tries(halo: CommandLine) -> None:
     with judge_server() as (address, _):
         assert_later_tries_go_on_from_the_first(halo, halo, address)
 
 
+@pytest.mark.nightly
+@pytest.mark.engines
 def test_a_ray_cluster_judges_later_tries(halo: CommandLine, cluster: RayCluster) -> None:
     assert_later_tries_go_on_from_the_first(halo, partial(cluster.halo, halo.directory), "auto")
 
@@ -436,6 +449,7 @@ def run_script(halo: CommandLine, cluster: RayCluster, script: str, lost: subpro
     return output.read_text()
 
 
+@pytest.mark.engines
 def test_the_commands_of_an_agent_run_on_the_nodes(halo: CommandLine, cluster: RayCluster) -> None:
     halo.write("p.jsonl", project("a"))
     assert "1 episode at once, on the nodes of the Ray cluster" in run_script(halo, cluster, _PLAYS)
@@ -443,6 +457,7 @@ def test_the_commands_of_an_agent_run_on_the_nodes(halo: CommandLine, cluster: R
     assert (result["passed"], sum(result["run"]["cluster"]["commands"].values())) == (1, 3)
 
 
+@pytest.mark.engines
 @pytest.mark.nightly
 def test_the_episodes_of_a_lost_node_continue_on_another(halo: CommandLine, cluster: RayCluster) -> None:
     halo.write("p.jsonl", *map(project, "abcd"))
@@ -455,6 +470,7 @@ def test_the_episodes_of_a_lost_node_continue_on_another(halo: CommandLine, clus
     assert halo.json("r.json")["run"]["cluster"]["commands"].keys() == {"first", "second"}
 
 
+@pytest.mark.engines
 @pytest.mark.nightly
 def test_a_trainers_episode_on_a_lost_node_gets_no_reward(halo: CommandLine, cluster: RayCluster) -> None:
     halo.write("p.jsonl", project("a"))
@@ -463,6 +479,7 @@ def test_a_trainers_episode_on_a_lost_node_gets_no_reward(halo: CommandLine, clu
     assert (said.count("reward 1.0"), said.count("no reward: first was lost")) == (1, 1), said
 
 
+@pytest.mark.engines
 @pytest.mark.nightly
 @pytest.mark.skipif(shutil.which("node") is None, reason="needs node")
 def test_a_node_without_the_packages_of_a_commit_is_left_out(halo: CommandLine, cluster: RayCluster) -> None:

@@ -15,7 +15,7 @@ from halo_forge.sandbox.base import Tier
 from support.system.container import in_container, why_not
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 TESTS = Path(__file__).parents[2]
 ROWS = ["root", "user", "user-abi-1", "root-without-landlock"]

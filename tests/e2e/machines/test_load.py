@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+import pytest
 from benchmarks.judging import load
 
 from support.system.machine import require_sandbox
@@ -11,6 +12,7 @@ from support.system.machine import require_sandbox
 SHARES = load.Plan(samples=20, limit_s=1.0, honest=(0.1, 0.45), over=(2.5, 3.0))  # wide: other tests are busy too
 
 
+@pytest.mark.nightly
 def test_no_verdict_flips() -> None:
     require_sandbox()
     with load.ready() as (_, verifier):

@@ -22,7 +22,7 @@ from support.servers.serving import serving
 from support.system.cgroups import limited_group
 from support.system.machine import require_sandbox
 
-pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("tier")]
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("tier")]
 
 _START = f"""
 import json, os, subprocess, sys, tempfile

@@ -12,7 +12,7 @@ import pytest
 
 from e2e.conftest import CommandLine
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 PROGRAM = Path(__file__).parents[2] / "support/system/without_linux.py"
 

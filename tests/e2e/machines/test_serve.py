@@ -40,7 +40,7 @@ DOUBLE = "#include <iostream>\nint main() { int a; std::cin >> a; std::cout << 2
 PROBLEM = {"id": "add", "prompt": "Add!", "language": "python", "tests": RIGHT}
 WORKERS, QUEUE, TOKEN = 2, 2, "secret"
 
-pytestmark = pytest.mark.usefixtures("sandbox")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("sandbox")]
 
 
 @pytest.fixture(scope="module")
@@ -86,7 +86,7 @@ def run_code(server: httpx2.Client, code: str, stdin: str | None = None, **more:
     return answer
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_program_gets_its_input_and_returns_its_output(server: httpx2.Client) -> None:
     answer = run_code(server, "import sys; print(input()); print('oh', file=sys.stderr)", "é\n")
     result = answer["run_result"]
@@ -125,7 +125,6 @@ def test_what_cannot_be_run_here_is_no_failure_of_the_program(server: httpx2.Cli
     assert "no language 'racket'" in answer["message"]
 
 
-@pytest.mark.slow
 def test_a_source_with_several_inputs_is_compiled_once(server: httpx2.Client) -> None:
     with ThreadPoolExecutor() as pool:
         answers = list(pool.map(lambda stdin: run_code(server, DOUBLE, stdin, language="cpp"), "1234"))
@@ -157,7 +156,6 @@ def test_files_go_in_and_come_out(server: httpx2.Client) -> None:
     assert {name: base64.b64decode(text) for name, text in answer["files"].items()} == {"out.txt": b"abc"}
 
 
-@pytest.mark.slow
 def test_verdicts_are_whole(server: httpx2.Client) -> None:
     verdict = server.post("/judge", json={"answer": ANSWER, "tests": f"{RIGHT}\n{WRONG}"}).json()
     assert (verdict["outcome"], verdict["passed"], verdict["score"]) == ("wrong_answer", False, 0.0)

@@ -23,6 +23,7 @@ def test_a_gguf_file_runs_with_llamacpp(halo: CommandLine, model_path: Path) -> 
     assert engine_of_a_run(halo, model_path, "--engine", "llamacpp", "--sandbox", "strict") == "llamacpp"
 
 
+@pytest.mark.engines
 def test_a_directory_runs_with_transformers(halo: CommandLine, model_directory: Path) -> None:
     assert engine_of_a_run(halo, model_directory, "--engine", "transformers") == "transformers"
 

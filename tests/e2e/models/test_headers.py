@@ -13,10 +13,12 @@ from support.runs.running import problem
 from support.servers.serving import Act, Body, error, prompt_of, serving
 from support.servers.writer import Writer, prose
 
+pytestmark = pytest.mark.extended
+
 TYPED, EXPORTED = "typed-secret", "exported-secret"
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_headers_secret_is_in_no_file_and_no_output(halo: CommandLine) -> None:
     def echoing(number: int, body: Body) -> Act:
         if "Say ok, b" in prompt_of(body):

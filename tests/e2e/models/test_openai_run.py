@@ -15,6 +15,8 @@ from support.patience import LONG_S
 from support.servers import services
 from support.servers.serving import Act, Body, Server, answer, error, prompt_of, serving
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 KEY = "sk-this-must-not-be-found-anywhere"
 PROBLEMS = [
     {"id": f"p{n}", "prompt": f"Print {n}.", "language": "python", "expected_output": f"{n}\n"} for n in range(4)
@@ -47,7 +49,7 @@ def holding(directory: Path, words: str) -> list[Path]:
     return [path for path in directory.rglob("*") if path.is_file() and words.encode() in path.read_bytes()]
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_run_and_where_the_key_is_not(halo: CommandLine, server: Server) -> None:
     environment = {"OPENAI_API_KEY": KEY, "XDG_CACHE_HOME": str(halo.directory / "cache")}
     answered = halo("benchmark", "run", "--model", server.url, *SETTINGS, "--results-jsonl", env=environment)
@@ -73,7 +75,7 @@ def test_the_server_of_the_environment(halo: CommandLine, server: Server) -> Non
 
 
 @pytest.mark.parametrize("key", [None, "sk-another", KEY + "x"])
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_a_wrong_key(halo: CommandLine, server: Server, key: str | None) -> None:
     environment = {} if key is None else {"OPENAI_API_KEY": key}
     answered = halo("benchmark", "run", "--model", server.url, *SETTINGS, env=environment)
@@ -141,7 +143,6 @@ def test_a_server_that_is_gone_for_good(halo: CommandLine) -> None:
     assert halo.json("results/x.json")["samples"]["passed"] == 20
 
 
-@pytest.mark.slow
 def test_what_a_service_refuses_is_left_out_unless_it_was_typed(halo: CommandLine) -> None:
     command = ("benchmark", "run", *SETTINGS, "--model")
     key = {"OPENAI_API_KEY": services.KEY}
@@ -230,6 +231,7 @@ def test_model_name_names_the_result_and_the_served_name_identifies_the_run(halo
         assert "other settings" in halo(*command, "--model", f"{server.url}#other").complaint
 
 
+@pytest.mark.nightly
 def test_two_servers_with_one_name_keep_their_samples_in_a_decision(halo: CommandLine) -> None:
     def fails(number: int, body: Body) -> Act:
         return Act(answer(body, message={"content": "print('no')"}))

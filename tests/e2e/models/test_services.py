@@ -26,7 +26,7 @@ from support.servers.local_ollama import Model, Ollama
 from support.servers.serving import Act, Body, Server
 from support.servers.writer import Writer
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 SMALL = ("-p", "p.jsonl", "--greedy", "--no-hardware-metrics")
 PROGRAM = """\
@@ -148,7 +148,7 @@ def ollama(halo: CommandLine, monkeypatch: pytest.MonkeyPatch) -> Iterator[Ollam
         yield server
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_suite_ranks_ollamas_language_models_and_measures_each_once(halo: CommandLine, ollama: Ollama) -> None:
     assert halo("benchmark", "suite", "-m", "ollama:b:7b", *SMALL).status == 0
     answer = halo("benchmark", "suite", "-m", "ollama:*", *SMALL)

@@ -5,7 +5,11 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 from e2e.conftest import CommandLine
+
+pytestmark = pytest.mark.extended
 
 FORKS_WITH_A_MODEL = """
 import os, signal

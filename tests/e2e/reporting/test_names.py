@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from e2e.conftest import CommandLine
 from support.results.comparing import discordant, write_result
+
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
 
 GOOD, BAD = discordant(30, 10, 60)
 

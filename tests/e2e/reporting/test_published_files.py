@@ -18,7 +18,7 @@ from support.judge.environments import add_pytest, make_environment
 from support.problems.instances import FIXED, SOURCE, Shapes, prediction
 from support.servers.serving import serving
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 NAME = "ada-lovelace"
 FOR_RESUMING = (".run.json", ".samples.jsonl", ".generated.jsonl", ".problems.jsonl", ".hardware.jsonl", ".steps.jsonl")

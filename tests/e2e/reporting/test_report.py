@@ -14,6 +14,8 @@ import pytest
 from e2e.conftest import CommandLine
 from support.results.comparing import write_result
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 PROBLEMS = [
     {"id": f"p{i}", "prompt": f"Print {i}.", "language": "python", "expected_output": f"{i}\n", "category": "ab"[i % 2]}
     for i in range(4)
@@ -66,7 +68,7 @@ def test_what_is_kept_for_it(scored: CommandLine) -> None:
     ]  # fmt: skip
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_benchmark_run(halo: CommandLine) -> None:
     halo.write("problems.jsonl", *PROBLEMS)
     halo.write("answers.jsonl", *({"problem_id": p["id"], "text": f"print({p['id'][1:]})"} for p in PROBLEMS))

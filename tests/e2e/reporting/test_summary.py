@@ -8,6 +8,8 @@ import pytest
 
 from e2e.conftest import CommandLine
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 RUN = ("benchmark", "run", "--model", "scripted:modèle.jsonl", "--prompts", "p.jsonl")
 ASCII = {"PYTHONIOENCODING": "ascii"}
 

@@ -19,6 +19,8 @@ from halo_forge.report.tracking.post import post
 from halo_forge.report.tracking.record import metrics_of
 from halo_forge.results.schema import Result
 
+pytestmark = pytest.mark.extended
+
 PROBLEMS = [
     {"id": "add", "prompt": "Write add(a, b).", "language": "python", "category": "math",
      "tests": "assert add(1, 2) == 3", "entry_point": "add"},

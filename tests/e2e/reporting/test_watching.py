@@ -8,6 +8,8 @@ import pytest
 
 from e2e.conftest import CommandLine
 
+pytestmark = pytest.mark.extended
+
 RUN = ("benchmark", "run", "-m", "scripted:answers.jsonl", "-p", "problems.jsonl", "-n", "1", "-o", "r.json")
 REPORT = ("benchmark", "report", "r.json")
 RETURNED = "the last call of the solution"
@@ -51,7 +53,7 @@ def test_a_failed_assertion_shows_the_value_to_the_user_and_not_to_the_model(hal
     assert shown.splitlines()[1] == "verdicts of the last tries: 1 wrong_answer"
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_report_prints_finished_and_stopped_runs_in_every_format(halo: CommandLine) -> None:
     assert halo(*RUN).status == 0
     finished = halo(*REPORT)

@@ -11,6 +11,8 @@ import pytest
 from e2e.conftest import Answer, CommandLine
 from e2e.scoring import SCORE, expected, outcomes, ready, sample
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["ready"]  # fixtures
 
 
@@ -66,7 +68,7 @@ def test_samples_that_grow(many: CommandLine) -> None:
         "remove",
     ],
 )
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_samples_that_change(many: CommandLine, change: str) -> None:
     answer = meanwhile(many, change)
     assert answer.status == 2, answer.err

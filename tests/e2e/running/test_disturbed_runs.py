@@ -30,6 +30,8 @@ from support.servers.serving import serving
 from support.system.disturbing import descendant, family, signal_each
 from support.system.machine import require_sandbox
 
+pytestmark = pytest.mark.extended
+
 FIRST_SEED = int(os.environ.get("FIRST_SEED", "0"))
 PRINTS = {"expected_output": "1"}
 PROJECT = {
@@ -105,7 +107,7 @@ def disturb(job: psutil.Process, scratch: Path, draw: random.Random) -> None:
         signal_each(family(job)[:: draw.choice([1, -1])], signal.SIGTERM, pause_s=draw.choice([0, 0.001, 0.01]))
 
 
-@pytest.mark.repeats(4)
+@pytest.mark.nightly(after=4)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 200))
 def test_a_disturbed_run_ends_with_the_undisturbed_verdicts(seed: int, halo: CommandLine, scratch: Path) -> None:
     draw, tier = random.Random(seed), (Tier.STRICT, Tier.CONFINED)[seed % 2]

@@ -15,6 +15,8 @@ from support.problems.instances import Shapes
 from support.servers.loopback_hub import Trouble, hub_with
 from support.servers.serving import serving
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 PROBLEMS = [
     {"id": f"p{n}", "prompt": f"Print {n}.", "language": "python", "expected_output": f"{n}\n"} for n in range(8)
 ]
@@ -45,7 +47,7 @@ def dry(halo: CommandLine, *words: str, env: dict[str, str] | None = None) -> tu
     return json.loads(answer.out), answer
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_server_is_described_and_gets_no_request_for_text(ready: CommandLine) -> None:
     with serving(context=4096) as server:
         plan, answer = dry(ready, *RUN, "-m", server.url, "-n", "5", "--max-tokens", "100", *PRICES)
@@ -164,6 +166,7 @@ def test_a_decision_and_a_suite_have_one_plan_for_all_their_runs(ready: CommandL
     assert differences[0] < differences[1]  # the looks share the 5%
 
 
+@pytest.mark.nightly
 def test_python_returns_the_plan(ready: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ready.directory)
     ready.write("samples.jsonl", {"task_id": "p0", "solution": "print(0)"})
@@ -177,6 +180,7 @@ def test_python_returns_the_plan(ready: CommandLine, monkeypatch: pytest.MonkeyP
     assert files(ready) == before
 
 
+@pytest.mark.nightly
 @pytest.mark.engines("trl")
 @pytest.mark.parametrize("option", [("--tries", "2"), ("--agent-format", "text")], ids=["tries", "agent"])
 def test_a_teacher_is_planned_with_the_context_of_its_run(

@@ -16,6 +16,8 @@ from support.episodes.agents import is_probe, scripted, step_number
 from support.problems.histories import counting_history
 from support.servers.serving import serving
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 FIRST, SECOND, THIRD, FOURTH, FIFTH = "240e8ef", "19019d6", "aed6375", "a877dbe6", "f7b5bedd"
 SIXTH, SEVENTH, EIGHTH, NINTH, TENTH = "da57dca7", "d936599d", "d5d0bd8a", "21c1076b", "0fbd5d7a"
 ELEVENTH, TWELFTH, THIRTEENTH = "a53b244d", "dd3f2a27", "b5c4e4626"
@@ -87,8 +89,7 @@ def test_a_run_that_read_its_problems_rightly_keeps_its_verdicts(old: CommandLin
     assert "WARNING: the verdicts come from an earlier release's judge and revision" in answer.out
 
 
-@pytest.mark.slow
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_an_agents_run_resumes_in_the_middle_of_an_episode(old: CommandLine) -> None:
     """Episode a has passed, and b was taken as finished after an empty reply. c has three steps, one a format error."""
     output = f"{FOURTH}/agent.json"
@@ -117,7 +118,6 @@ def test_a_run_of_version_1_0_resumes_with_its_own_prompts(old: CommandLine) -> 
     assert (len(server.asked), len(prompts)) == (3, 3)
 
 
-@pytest.mark.slow
 def test_a_set_of_tasks_from_commits_works_and_grows(old: CommandLine) -> None:
     """The set has two of the repository's three tasks. Its run has one verdict, and one step of the other episode."""
     ids, folder = counting_history(old.directory / "count"), f"{FIFTH}/counting"
@@ -207,6 +207,7 @@ def test_a_training_of_version_1_2_resumes_with_its_token_limit(old: CommandLine
     assert old.json(f"{EIGHTH}/training/final.json")["run"]["sampling"]["max_tokens"] == 512
 
 
+@pytest.mark.nightly
 @pytest.mark.engines("trl")
 def test_a_training_of_version_1_1_resumes(old: CommandLine) -> None:
     """Its first cycle is complete, and it was stopped when the second one started to train."""

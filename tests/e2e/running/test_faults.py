@@ -23,6 +23,8 @@ from halo_forge.sandbox.bubblewrap import find_bwrap
 from support.patience import LONG_S
 from support.system.machine import require_sandbox
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["ready"]  # fixtures
 
 
@@ -120,7 +122,7 @@ def test_a_full_standard_output(ready: CommandLine, words: tuple[str, ...]) -> N
 
 
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
-@pytest.mark.repeats(2)
+@pytest.mark.nightly(after=2)
 def test_a_closed_stream(ready: CommandLine, closed: str) -> None:
     """Its number must not become a pipe's, which would get what is printed."""
     answer = run(ready, "/bin/sh", "-c", f'exec "$@" {closed}', "sh", str(HALO_FORGE), *SCORE, "x.json")
@@ -219,7 +221,7 @@ def breakable(ready: CommandLine, then: str) -> dict[str, str]:
     ],
     ids=["fails", "does-nothing", "complains", "is-killed", "is-gone"],
 )
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_a_sandbox_that_breaks_in_the_middle(ready: CommandLine, then: str) -> None:
     ready.write("problems.jsonl", {"id": "one", "prompt": "p", "language": "bash", "expected_output": "1\n"})
     texts = (f"sleep 0.3; echo {'2' if n % WRONG_EVERY == 0 else '1'} # {n}" for n in range(12))
@@ -288,7 +290,7 @@ ENDLESS = {
 
 @pytest.mark.parametrize("option", [(), ("--unsafe",)], ids=["sandbox", "unsafe"])
 @pytest.mark.parametrize("phase", ENDLESS)
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_nothing_survives_a_run_that_is_killed(ready: CommandLine, phase: str, option: tuple[str, ...]) -> None:
     ready.write("problems.jsonl", {"id": "one", "prompt": "p", "language": "cpp", "expected_output": "1\n"})
     texts = (f"{ENDLESS[phase]}\n// {n}" for n in range(12))

@@ -9,12 +9,14 @@ import pytest
 from e2e.conftest import CommandLine
 from halo_forge.problems import load_problems
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 WRONG, RIGHT = (f"```python\ndef add(a, b):\n    return a {sign} b\n```\n" for sign in "-+")
 ANSWERS = [f"{RIGHT}\nThis function takes two numbers, and returns their sum.", f"{WRONG}\nNo, rather:\n{RIGHT}"]
 RUN = ("benchmark", "run", "--model", "scripted:answers.jsonl")
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_a_run_says_what_stopping_would_have_done_and_compare_notices_the_option(halo: CommandLine) -> None:
     halo.write("add.jsonl", {"id": "add", "prompt": "Write add.", "tests": "assert add(1, 2) == 3"})
     halo.write("answers.jsonl", *({"problem_id": "add", "text": text, "n_tokens": 40} for text in ANSWERS))

@@ -14,6 +14,8 @@ import pytest
 from e2e.conftest import Answer, CommandLine
 from e2e.running.test_run import TIMES, schema
 
+pytestmark = pytest.mark.extended
+
 OLD = Path(__file__).parents[2] / "golden" / "runs"
 RUN = ("benchmark", "run", "--model", "scripted:answers.jsonl", "--prompts", "problems.jsonl", "--k", "1")
 SCORE = ("benchmark", "score", "samples.jsonl", "--prompts", "problems.jsonl", "--k", "1")

@@ -23,7 +23,7 @@ from halo_forge.types.project import Tree
 from support.models.small_gguf import talkative_gguf
 from support.problems.exercises import file_server, packed
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 ADD = {"prompt": "def add(a, b):\n    total = a", "suffix": "b\n    return total\n"}
 TESTS = {"tests": "assert add(1, 2) == 3"}
@@ -69,7 +69,7 @@ def judge() -> Iterator[hf.Judge]:
         yield opened
 
 
-@pytest.mark.parametrize("name", [pytest.param("asserts", marks=pytest.mark.smoke), *list(PROBLEMS)[1:]])
+@pytest.mark.parametrize("name", [pytest.param("asserts", marks=pytest.mark.quick), *list(PROBLEMS)[1:]])
 def test_the_program_is_prefix_answer_and_suffix(judge: hf.Judge, name: str) -> None:
     verdicts = judge.batch([" + ", " - "], [PROBLEMS[name]] * 2)
     assert [one.outcome for one in verdicts] == [Outcome.ACCEPTED, Outcome.WRONG_ANSWER], verdicts

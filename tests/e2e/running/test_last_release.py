@@ -15,6 +15,8 @@ from support.problems.histories import counting_history
 from support.servers.serving import serving
 from support.servers.writer import Writer, prose
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 RELEASE = "cef7a0be9"
 HALF_DONE, FINISHED = f"{RELEASE}/half-done", f"{RELEASE}/finished"
 MODELS = ("--model", f"scripted:{RELEASE}/weak.jsonl", "--model", f"scripted:{RELEASE}/strong.jsonl")

@@ -15,6 +15,8 @@ from halo_forge.version import PROMPT_REVISION
 from support.models.fixtures_models import LLAMA_KEY, llama_serving
 from support.models.small_gguf import talkative_gguf
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 CHAT_ML = (
     "{% for m in messages %}<|im_start|>{{ m.role }}\n{{ m.content }}<|im_end|>\n{% endfor %}"
     "{% if add_generation_prompt %}<|im_start|>assistant\n{% endif %}"
@@ -48,7 +50,6 @@ def served(file: Path) -> Iterator[str]:
         yield f"{address}/v1"
 
 
-@pytest.mark.slow
 def test_a_base_model_with_a_template_continues_its_function(halo: CommandLine, model_path: Path) -> None:
     file = write_model(model_path, halo.directory / "base.gguf")
     with served(file) as address:
@@ -69,7 +70,6 @@ def test_a_base_model_with_a_template_continues_its_function(halo: CommandLine, 
     assert "prompts: chat in r.json, completion in file.json" in compared
 
 
-@pytest.mark.slow
 def test_a_chat_model_does_not_think_unless_its_template_does(halo: CommandLine, model_path: Path) -> None:
     file = write_model(model_path, halo.directory / "chat.gguf", knows_turn_end=True, template=THINKS_IF_ASKED)
     with served(file) as address:
@@ -86,7 +86,6 @@ def test_a_chat_model_does_not_think_unless_its_template_does(halo: CommandLine,
     assert "with and without thinking: on in earlier.json, off in file.json" in compared
 
 
-@pytest.mark.slow
 def test_a_run_resumes_after_a_restart_but_not_with_a_new_checkpoint(halo: CommandLine, model_path: Path) -> None:
     file = write_model(model_path, halo.directory / "model.gguf")
     with served(file) as address:

@@ -22,8 +22,6 @@ def ready(halo: CommandLine) -> CommandLine:
     return halo
 
 
-@pytest.mark.slow
-@pytest.mark.smoke
 def test_a_protocol_judges_like_its_harness_and_the_result_and_the_comparison_name_it(ready: CommandLine) -> None:
     ran = ready(*RUN, "--protocol", "lm-eval", "--max-tokens", "64", "--output", "harness.json")
     assert ran.status == 0, ran.err
@@ -44,7 +42,7 @@ def test_a_protocol_judges_like_its_harness_and_the_result_and_the_comparison_na
     assert "lm-eval in harness.json, halo-forge's own in own.json" in said
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("options", "complaint"),
     [

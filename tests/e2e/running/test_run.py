@@ -23,6 +23,8 @@ from halo_forge.verifiers.tools.shipped import START_ZYGOTE
 from support.patience import LONG_S
 from support.system.disturbing import compiler_script
 
+pytestmark = pytest.mark.extended
+
 FIELDS = {
     "problem_id", "index", "text", "n_tokens", "finish_reason", "seed", "outcome", "passed", "compiled", "cpu_s",
     "wall_s", "detail",
@@ -57,6 +59,7 @@ def schema() -> Any:
     return Result.model_json_schema(mode="serialization")
 
 
+@pytest.mark.quick
 def test_the_published_command(ready: CommandLine) -> None:
     answer = ready(*RUN, "--verifier", "auto", "--samples", "3", "--k", "1,3", "--output", "results/benchmark.json")
     assert answer.status == 0, answer.err
@@ -87,7 +90,7 @@ def test_the_published_command(ready: CommandLine) -> None:
         assert word in answer.out
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_defaults(ready: CommandLine) -> None:
     answer = ready(*RUN)
     assert answer.status == 0, answer.err
@@ -190,6 +193,7 @@ def test_killed_at_random_moments(long_run: CommandLine) -> None:
     assert resumed == whole
 
 
+@pytest.mark.quick
 def test_ctrl_c(long_run: CommandLine) -> None:
     command = (*RUN, "--samples", "1000", "--k", "1", "--output", "x.json")
     process = long_run.start(*command)
@@ -205,6 +209,7 @@ def test_ctrl_c(long_run: CommandLine) -> None:
     assert 0 < len(long_run.lines("x.samples.jsonl")) < 40 * 1000
 
 
+@pytest.mark.nightly
 def test_a_run_that_is_nicer_already(ready: CommandLine) -> None:
     """Also where this process may not lower its niceness again."""
     # Just nicer than any program that halo-forge starts. Each further level costs a fifth of its share of a busy CPU.
@@ -232,6 +237,7 @@ def test_a_model_that_fails_leaves_a_result_that_says_so(ready: CommandLine) -> 
     assert "hello" in answer.err
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "words", [("data", "check", "problems.jsonl"), ("benchmark", "score", "many.jsonl", "-p", "humaneval")]
 )

@@ -13,10 +13,12 @@ from e2e.running.test_run import schema
 from halo_forge.problems import load_problems
 from support.judge.environments import make_environment
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 HUMANEVAL = load_problems("humaneval").problems
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_human_eval_completions_of_a_subset(halo: CommandLine) -> None:
     lines = [{"task_id": p.id, "completion": p.solution} for p in HUMANEVAL[:6]]
     lines += [{"task_id": p.id, "completion": "    return None\n"} for p in HUMANEVAL[:4]]

@@ -8,6 +8,8 @@ from e2e.conftest import CommandLine
 from halo_forge.types import Language
 from support.judge.judging import missing_tools
 
+pytestmark = pytest.mark.one_process
+
 PYTHON = {
     "id": "p",
     "prompt": 'from math import floor\n\n\ndef f(x):\n    """Round down."""\n',
@@ -30,7 +32,6 @@ def outcomes(halo: CommandLine) -> list[str]:
     return [line["outcome"] for line in sorted(halo.lines("r.samples.jsonl"), key=lambda line: line["index"])]
 
 
-@pytest.mark.smoke
 def test_completions_and_chat_answers_under_the_key_completion(halo: CommandLine) -> None:
     halo.write("set.jsonl", PYTHON)
     halo.write("answers.jsonl", *({"task_id": "p", "completion": text} for text in COMPLETIONS))
@@ -38,6 +39,7 @@ def test_completions_and_chat_answers_under_the_key_completion(halo: CommandLine
     assert [(one["kind"], one["samples"]) for one in halo.json("r.json")["caveats"]] == [("chat_as_completion", 3)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("language", "prompt", "tests", "body"),
     [

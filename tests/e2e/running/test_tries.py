@@ -30,6 +30,8 @@ from halo_forge.training.raft.summary import all_tries
 from support.results.raft_summaries import summary
 from support.servers.serving import Act, Body, error, serving
 
+pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+
 RIGHT, WRONG, BROKEN = (f"```python\ndef f(x):\n    return {body}\n```" for body in ("x + 1", "None", "("))
 PROBLEMS = [
     {"id": f"p{n}", "prompt": f"Write f, number {n}.", "language": "python", "tests": "assert f(41) == 42"}
@@ -86,7 +88,7 @@ def by_seed(body: Body) -> str:
     return f"{(RIGHT, WRONG, BROKEN, WRONG)[body['seed'] % 4]}\nSeed {body['seed']}."
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 def test_later_tries_are_counted_apart_from_the_first(ready: CommandLine) -> None:
     once, thrice = run(ready, "once", "-n", "2"), run(ready, "x", "-n", "2", "--tries", "3")
     assert thrice["pass_after_tries"] == {"1": 2 / 8, "2": 5 / 8, "3": 6 / 8}
@@ -134,6 +136,7 @@ def test_judging_again_reaches_every_try_and_fresh_keeps_them_aside(ready: Comma
     assert len(list(ready.directory.glob("x.tries.old-*/errors-2.samples.jsonl"))) == 1
 
 
+@pytest.mark.nightly
 def test_shards_merge_into_the_run_with_its_tries(ready: CommandLine) -> None:
     for number in (1, 2):
         run(ready, f"parts/{number}", "-n", "2", "--tries", "3", "--shard", f"{number}/2")
@@ -146,7 +149,7 @@ def test_shards_merge_into_the_run_with_its_tries(ready: CommandLine) -> None:
 
 
 @pytest.mark.parametrize("killed_in", [2, 3])
-@pytest.mark.repeats(1)
+@pytest.mark.nightly(after=1)
 def test_a_run_that_is_killed_in_a_later_try_ends_like_an_unbroken_one(ready: CommandLine, killed_in: int) -> None:
     seen: list[int] = []
     is_killed = threading.Event()
@@ -284,6 +287,7 @@ def test_the_rate_after_tries_is_compared_and_gated(two: CommandLine) -> None:
     assert "the later tries had different feedback" in two(*compare).out
 
 
+@pytest.mark.nightly
 def test_a_suite_ranks_like_compare_and_a_decision_goes_by_the_rate_after_tries(two: CommandLine) -> None:
     models = ("scripted:stubborn.jsonl", "scripted:docile.jsonl")
     suite = f'tries = 2\nsamples = 1\nmodels = {list(models)}\nbenchmarks = ["problems.jsonl"]\n'

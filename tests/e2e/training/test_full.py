@@ -21,6 +21,8 @@ from halo_forge.training import done_marker
 from halo_forge.training.raft.phases import missing_packages
 from support.patience import LONG_S
 
+pytestmark = pytest.mark.extended
+
 WHOLE_RUN_S = 1200  # of a real model on a busy machine
 TRAINABLE = pytest.mark.engines("trl")
 WORDS = ["apples", "pears", "plums", "figs", "dates", "limes", "kiwis", "melons", "nuts", "beans", "peas", "leeks"]
@@ -185,6 +187,7 @@ def killed_and_gone_on(halo: CommandLine, command: tuple[str, ...], calm: str) -
     done_marker.verify(here)
 
 
+@pytest.mark.nightly
 @TRAINABLE
 @pytest.mark.timeout(1500)
 def test_killed_twice(calm: tuple[CommandLine, Answer]) -> None:
@@ -198,8 +201,8 @@ def test_killed_twice(calm: tuple[CommandLine, Answer]) -> None:
     assert halo.json("rough/summary.json")["problems"] == {"train": 6, "dev": 0, "test": 4}
 
 
-@TRAINABLE
 @pytest.mark.nightly
+@TRAINABLE
 @pytest.mark.timeout(3600)
 def test_killed_twice_with_a_real_model(halo: CommandLine) -> None:
     command = (
@@ -476,6 +479,7 @@ def test_cycles_that_kept_only_their_adapters_are_models_and_stages(shared: Comm
     assert [row.result.name for row in rows] == ["model", "cycle_1", "cycle_2", "cycle_3"]
 
 
+@pytest.mark.nightly
 @TRAINABLE
 def test_a_model_that_needs_generate_is_sampled_for_training(shared: CommandLine, model_directory: Path) -> None:
     from support.models.families import write_family

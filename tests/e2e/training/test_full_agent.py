@@ -21,7 +21,7 @@ from support.episodes.agents import FIX, call, project, said, scripted
 from support.patience import LONG_S
 from support.servers.serving import serving
 
-pytestmark = TRAINABLE
+pytestmark = [pytest.mark.extended, TRAINABLE]
 
 TEMPLATE = Path(__file__).parents[3] / "examples/chatml-tools.jinja"
 CALL = '<tool_call>\n{"name": "bash", "arguments": {"command": "true"}}\n</tool_call>'

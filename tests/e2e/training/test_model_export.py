@@ -41,7 +41,7 @@ from support.models.fixtures_models import THINKING_TEMPLATE, with_template
 from support.models.small_models import small_model
 from support.patience import LONG_S
 
-pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.extended, pytest.mark.engines, pytest.mark.filterwarnings("ignore")]
 QUANTIZER = pytest.mark.skipif(shutil.which("llama-quantize") is None, reason="llama-quantize is not on the PATH")
 OLLAMA = pytest.mark.skipif(shutil.which("ollama") is None, reason="ollama is not on the PATH")
 

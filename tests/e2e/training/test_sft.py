@@ -19,6 +19,8 @@ from halo_forge.training import done_marker
 from halo_forge.training.done_marker import lock_directory
 from support.patience import LONG_S
 
+pytestmark = pytest.mark.extended
+
 TRAIN = ("sft", "train", "--model", "model", "--data", "data.jsonl", "--epochs", "1")
 RUN = ("--prompts", "test.jsonl", "--samples", "1", "--max-tokens", "4", "--engine", "transformers")
 DATA = [{"prompt": f"x{n} = ", "completion": f"{n % 10}\n"} for n in range(200)]

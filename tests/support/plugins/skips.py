@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from support.plugins.selections import needs_engines
+from support.plugins.stages import file_marks
 
 Report = pytest.TestReport | pytest.CollectReport
 
@@ -60,8 +60,9 @@ def _allowed() -> re.Pattern[str]:
 
 def _reason(report: Report) -> str:
     """Why a test was skipped. All packages that `make engines` installs are one reason."""
-    is_marked = "engines" in getattr(report, "keywords", ()) or needs_engines(report.nodeid)
-    if is_marked and find_spec("torch") is None:
+    is_whole_file = isinstance(report, pytest.CollectReport)
+    marks = file_marks(_ALLOWED.parents[1] / report.fspath) if is_whole_file else report.keywords
+    if "engines" in marks and find_spec("torch") is None:
         return _NO_ENGINES
     assert isinstance(report.longrepr, tuple)
     return report.longrepr[2].removeprefix("Skipped: ")

@@ -72,7 +72,7 @@ def forms(old: list[str], new: list[str], first: int, last: int, folder: Path) -
     yield f"*** Begin Patch\n*** Update File: a.py\n@@\n{hunk}*** End Patch\n"
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize("seeds", [range(60), pytest.param(range(60, 1500), marks=pytest.mark.nightly)], ids=str)
 def test_each_form_of_a_random_change_gives_the_changed_file(seeds: range, tmp_path: Path) -> None:
     for seed in seeds:

@@ -98,7 +98,7 @@ def test_refused(some: list[float], groups: list[int], says: str) -> None:
         difference(*differing_by(some), 1, groups=groups)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_coverage_where_problems_of_a_cluster_go_together() -> None:
     """95% intervals of a mean of 0 hold it about 95 times of 100; over problems alone they would not."""
     draw = random.Random(5)

@@ -17,6 +17,8 @@ from halo_forge.errors import UserError
 from halo_forge.report.content.gate_text import gate_lines
 from support.results.comparing import RUN, changed, discordant, result
 
+pytestmark = pytest.mark.extended
+
 PASSED, FAILED, UNDECIDED = GateOutcome.PASSED, GateOutcome.FAILED, GateOutcome.UNDECIDED
 Counts = list[tuple[int, int]]
 
@@ -174,7 +176,7 @@ def by_the_whole_comparison(new: np.ndarray, base: np.ndarray, samples: int, rul
     return gated(ours, theirs, rule.require, rule.margin_points).outcome
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("gate", "runs"), [(by_the_interval, 60), pytest.param(by_the_whole_comparison, 100, marks=pytest.mark.nightly)]
 )

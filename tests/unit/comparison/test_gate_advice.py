@@ -22,7 +22,7 @@ def gate(rates: list[tuple[float, float]], samples: int, rule: Rule | None, draw
     return candidate
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_more_samples_are_called_unlikely_to_decide_only_if_they_hardly_ever_do() -> None:
     draw = random.Random(0)
     unlikely, possible = [], []

@@ -39,7 +39,7 @@ def at_most_5_percent(runs: int) -> float:
     return 0.05 * runs + 2 * math.sqrt(0.05 * 0.95 * runs)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.parametrize("loss", [0.0, MARGIN], ids=["equal", "at the margin"])
 @pytest.mark.parametrize(("problems", "runs"), [(16, 100), (164, 50), (1000, 15)])
 def test_few_runs_are_wrongly_decided(problems: int, runs: int, loss: float) -> None:

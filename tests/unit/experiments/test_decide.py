@@ -68,6 +68,8 @@ from support.runs.running import (
 from support.servers.serving import Act, Body, delta, prompt_of, serving, stream
 from support.servers.writer import Writer
 
+pytestmark = pytest.mark.extended
+
 IDS = "abcdefgh"
 NOT_USED = "is of another server, has other weights or settings, or is damaged, and is not used"
 BAD, GOOD, SAME = "scripted:bad.jsonl", "scripted:good.jsonl", "scripted:same.jsonl"
@@ -102,6 +104,7 @@ def own_notes(events: Events) -> list[str]:
     return [note for note in events.notes if not note.startswith(("engine ", "resuming: ", "nothing is generated"))]
 
 
+@pytest.mark.quick
 def test_a_clear_difference_is_settled_at_the_first_look() -> None:
     """Winning all of eight problems has p = 1/128, which is below the first look's 2.5%."""
     decision, events = decided(BAD, GOOD, html="pages/", require="better")

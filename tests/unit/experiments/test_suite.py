@@ -43,6 +43,8 @@ from support.runs.running import (
 )
 from support.servers.serving import serving
 
+pytestmark = pytest.mark.extended
+
 M, BAD = "scripted:m.jsonl", "scripted:bad.jsonl"
 
 
@@ -65,6 +67,7 @@ def cells(events: Events) -> list[str]:
     return [note for note in events.notes if note.startswith("[")]
 
 
+@pytest.mark.quick
 def test_each_model_runs_on_each_benchmark_once(calls: list[Any]) -> None:
     write_problems("a", "q.jsonl")
     both = suite(M, BAD, benchmarks=["p.jsonl", "q.jsonl"], k="1,2", metrics="pass^2", html="pages/")

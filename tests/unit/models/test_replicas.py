@@ -22,8 +22,6 @@ def plug_in(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTHONPATH", install(tmp_path))
 
 
-@pytest.mark.slow
-@pytest.mark.smoke
 def test_groups_of_cards_share_a_queue_and_forget_cancelled_work(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "7,6,GPU-3f,2")
     cancel = threading.Event()
@@ -37,7 +35,7 @@ def test_groups_of_cards_share_a_queue_and_forget_cancelled_work(monkeypatch: py
         assert [reply.key for reply in engine.reply([Request(Prompt("second", ()))], NEVER)] == [("second", 0)]
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize(("cards", "error"), [("full,full", EngineUnfit), ("full,broken", EngineError)])
 def test_a_run_fails_with_its_last_replica(monkeypatch: pytest.MonkeyPatch, cards: str, error: type[Exception]) -> None:
     monkeypatch.setenv("CUDA_VISIBLE_DEVICES", cards)
@@ -45,7 +43,7 @@ def test_a_run_fails_with_its_last_replica(monkeypatch: pytest.MonkeyPatch, card
         list(engine.reply([Request(Prompt("p", ()))], NEVER))
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_each_conversation_gets_a_slot_of_its_own_on_unlike_replicas(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "small,full,large")
     with closing(delayed_replicas(3)) as engine:

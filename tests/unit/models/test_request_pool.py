@@ -62,7 +62,7 @@ def test_each_sample_once_and_never_too_many(slots: int) -> None:
     assert work.most_prompts == 1
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_all_slots_are_used() -> None:
     work = Watched(prompt_s=0.0, sample_s=0.5)
     run([1] * 24, work, 8)
@@ -91,7 +91,7 @@ def test_a_failure_reaches_the_consumer_and_ends_the_others() -> None:
         list(ThreadRequestPool(iter(requests(1, 1, 1)), 2, threading.Event(), work).samples())
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_call_that_hangs_is_left_behind() -> None:
     release = threading.Event()
 

@@ -105,6 +105,7 @@ def test_one_problem_that_can_not_be_judged_does_not_keep_the_others_from_it(jud
     assert loaded.only(["good", "input"]).caveats[0].what.startswith("1 problem is not judged, and in no rate: ")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("language", "prompt", "tests", "right", "wrong"),
     [
@@ -114,7 +115,6 @@ def test_one_problem_that_can_not_be_judged_does_not_keep_the_others_from_it(jud
         ("cpp", "#include <cassert>\nchar F() {\n", "int main() { assert(F() == '\0'); }", "0;", "'0';"),
     ],
 )  # fmt: skip
-@pytest.mark.slow
 def test_a_nul_is_compared(
     judges: Judges, tmp_path: Path, language: str, prompt: str, tests: str, right: str, wrong: str
 ) -> None:

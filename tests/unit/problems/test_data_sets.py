@@ -24,6 +24,8 @@ from halo_forge.problems.samples import read_samples
 from halo_forge.types import Language, LimitOverrides, Outcome
 from support.problems.problem_files import write
 
+pytestmark = pytest.mark.extended
+
 Row = dict[str, Any]
 J = json.dumps
 ASK = "Double it."
@@ -192,6 +194,7 @@ def scores(judge: Judge, row: Row, *answers: str) -> list[float | None]:
     return [verdict.score for verdict in judge.batch(answers, [row] * len(answers))]
 
 
+@pytest.mark.quick(cases=["apps]"])
 @pytest.mark.parametrize("name", SHAPES)
 def test_a_row_works_as_it_is_published(judge: Judge, tmp_path: Path, name: str) -> None:
     row, answer = SHAPES[name]

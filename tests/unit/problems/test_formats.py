@@ -19,6 +19,8 @@ from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.types import Case, Language, Match, OutputComparison, Problem, SampleForm, TestStyle
 
+pytestmark = pytest.mark.extended
+
 FORMATS = Path(__file__).parents[2] / "golden" / "formats"
 MBPP: dict[str, Any] = {
     "task_id": 5, "text": "Do it.", "code": "def f(n):\n    return n", "test_list": ["assert f(1) == 1"],
@@ -50,6 +52,7 @@ def by_id(name: str) -> dict[str, Problem]:
     return {problem.id: problem for problem in load_problems(str(FORMATS / name)).problems}
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("file", "found"),
     [

@@ -24,7 +24,7 @@ from halo_forge.problems.storage.hub import HubSet
 from halo_forge.types import Language, TestStyle
 from support.servers.loopback_hub import REVISION, Trouble, hub_with
 
-pytestmark = pytest.mark.slow  # a hub
+pytestmark = pytest.mark.extended
 
 FORMATS = Path(__file__).parents[2] / "golden" / "formats"
 OWN = b'{"id": "a", "prompt": "p", "expected_output": "1"}\n'

@@ -28,6 +28,8 @@ from halo_forge.types import (
 )
 from support.problems.problem_files import fault, write
 
+pytestmark = pytest.mark.extended
+
 CHECK = "def check(candidate):\n    assert candidate(1) == 2\n"
 
 

@@ -147,7 +147,7 @@ def test_the_verdicts_that_folders_and_rules_state(tmp_path: Path) -> None:
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_data_check_holds_submissions_against_their_folders(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     files = {
         "problem.yaml": "validation: custom",
@@ -166,7 +166,7 @@ def test_data_check_holds_submissions_against_their_folders(tmp_path: Path, caps
     assert "pair wrong_answer/a.py: accepted, not wrong_answer" in capsys.readouterr().out
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_each_group_has_its_own_flags_of_the_default_validator(tmp_path: Path) -> None:
     problem = read(tmp_path, {"data/secret/a/testdata.yaml": "output_validator_flags: float_tolerance 0.5"})
     only_in_group = "n = int(input()); print(1, 4 if n == 5 else 7.25)"
@@ -175,7 +175,7 @@ def test_each_group_has_its_own_flags_of_the_default_validator(tmp_path: Path) -
     assert [(verdict.passed, verdict.detail[:6]) for verdict in verdicts] == [(True, ""), (False, "case 1")]
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_the_output_limit_is_the_packages(tmp_path: Path) -> None:
     problem = read(tmp_path, {"problem.yaml": "name: Pairs\nlimits: {output: 1}"})
     with Judge(workers=1) as judge:

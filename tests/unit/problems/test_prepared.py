@@ -59,7 +59,7 @@ def without_cache(file: str = "p.jsonl", **options: Any) -> object:
         return loaded(file, **options)
 
 
-@pytest.mark.repeats(6)
+@pytest.mark.nightly(after=6)
 @pytest.mark.parametrize("seed", range(200))
 def test_any_history_gives_the_problems_of_a_run_without_the_cache(seed: int) -> None:
     draw = random.Random(seed)

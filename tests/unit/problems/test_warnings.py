@@ -12,6 +12,8 @@ from halo_forge.problems.jsonl import ProblemRecord
 from halo_forge.types import Caveat
 from support.problems.problem_files import write
 
+pytestmark = pytest.mark.extended
+
 SUM = {"prompt": "Print the sum.", "language": "c"}
 UNTESTED = "no tests: every answer that compiles passes"
 

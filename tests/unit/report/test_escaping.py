@@ -109,7 +109,7 @@ def test_a_name_is_no_latex(name: str, cell: str) -> None:
     assert all(line.startswith("%") for line in latex.partition("\\begin")[0].splitlines())
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_figure_draws_a_single_point_at_its_k() -> None:
     pytest.importorskip("matplotlib")
     curve = Curve("a", {10: Estimate(0.5, None, None, 40, 0)})

@@ -214,7 +214,7 @@ def test_a_damaged_summary_is_one_line(tmp_path: Path, key: str) -> None:
             report_raft(tmp_path / "summary.json", damaged, ReportOptions(results=[]))
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_the_command_writes_it(tmp_path: Path) -> None:
     folder = tmp_path / "full-m-composed"
     folder.mkdir()

@@ -16,7 +16,7 @@ CODE = 'from math import floor\n\n\ndef twice(x):\n    return 2 * x\n\n\ndef f(x
 ROW = {"task_id": "a", "entry_point": "f", "test": "def check(candidate):\n    assert candidate(twice(0.7)) == 1\n"}
 ANSWERS = ["```python\ndef f(x):\n    return floor(x)\n```", "```python\ndef f(x):\n    return 0\n```"]
 
-pytestmark = [pytest.mark.usefixtures("sandbox"), pytest.mark.slow]
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("sandbox")]
 
 
 def chat(content: Any) -> list[dict[str, Any]]:

@@ -41,7 +41,7 @@ def said(text: str) -> list[dict[str, Any]]:
     return [{"role": "assistant", "content": text}]
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_text_and_chat_get_the_same_rewards() -> None:
     answers = [RIGHT, HALF, CUT]
     for completions in (answers, [said(answer) for answer in answers]):
@@ -123,7 +123,7 @@ def test_verl_is_told_what_is_wrong_with_its_data() -> None:
         compute_score("x", RIGHT, {"inputs": []})
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.engines("torch")
 def test_openrlhf_gets_tensors_and_the_prompt_is_not_the_answer() -> None:
     torch = pytest.importorskip("torch")
@@ -190,7 +190,7 @@ def test_the_examples_of_the_manual_run() -> None:
         exec(compile(block, "rewards.md", "exec"), {})
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.engines("datasets")
 def test_verls_example_writes_data_that_its_reward_function_understands(tmp_path: Path) -> None:
     parquet = pytest.importorskip("pyarrow.parquet")
@@ -206,6 +206,7 @@ def test_verls_example_writes_data_that_its_reward_function_understands(tmp_path
         assert compute_score(row["data_source"], "def nothing(): pass", truth, more) == 0.0
 
 
+@pytest.mark.extended
 @pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
 @pytest.mark.engines("trl")
 def test_trls_example_trains_a_small_model(

@@ -52,7 +52,7 @@ from support.runs.running import (
 )
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 ENGINE = "engine scripted"
 
 

@@ -64,7 +64,7 @@ for total in (2000, 10_000):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_samples_leave_no_trace_in_memory(tmp_path: Path) -> None:
     command = [sys.executable, "-c", SCORE, str(tmp_path)]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=240)
@@ -73,7 +73,7 @@ def test_samples_leave_no_trace_in_memory(tmp_path: Path) -> None:
     assert many - few < 10_000, "KiB more, for 24 MB more of texts and as much of what was said about them"
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_judged_sample_takes_less_than_25_bytes() -> None:
     progress, sizes = StoredProgress(), []
     tracemalloc.start()

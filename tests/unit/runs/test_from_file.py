@@ -44,7 +44,7 @@ from support.runs.running import (
     write_problems,
 )
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 SAMPLES: list[JSONObject] = [
     {"task_id": "b", "solution": "", "mine": 1},
     {"task_id": "a", "solution": RIGHT},

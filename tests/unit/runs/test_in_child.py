@@ -13,7 +13,7 @@ from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.types.events import Event, Finished, Progress
 from support.runs.running import NO_CODE, RIGHT, Events, passes, spec
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 
 def test_a_run_in_a_child_process_asks_a_function_here_and_sends_its_events() -> None:

@@ -24,7 +24,7 @@ from support.runs.running import plan, refusal, run, write_lines
 from support.servers.serving import Act, Body, error, serving
 from support.servers.writer import Writer, prose
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 RELEASE, CODE = "livecodebench:release_v6", "print(2 * int(input()))"
 DAYS = json.loads((resources.files("halo_forge.problems") / "data/livecodebench-days.json").read_bytes())
@@ -47,6 +47,7 @@ def snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "hub/datasets--livecodebench--code_generation_lite/snapshots" / BENCHMARKS[RELEASE].revision
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("release", "since", "until", "count", "megabytes"),
     [
@@ -99,7 +100,6 @@ def test_only_a_thinking_model_gets_more_than_the_protocols_limit(thought: int, 
     assert ("think_room" in result.run["protocol"]["changed"]) is (sent > 2000)
 
 
-@pytest.mark.slow
 def test_a_refused_first_prompt_does_not_stop_a_protocols_run() -> None:
     def guarded(number: int, body: Body) -> Act:
         return error(400, "blocked") if "banned" in str(body) else Writer(said=f"```python\n{CODE}\n```")(number, body)
@@ -145,7 +145,7 @@ def test_a_program_in_a_function_keeps_its_global_names(capsys: pytest.CaptureFi
     assert capsys.readouterr().out == "2\n"
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_evalplus_does_not_charge_an_answer_for_a_slow_reference() -> None:
     reference = "import time\ndef f(n):\n    while time.process_time() < 5:\n        pass\n    return n\n"
     problem = {"task_id": "Mbpp/1", "prompt": '"""Return n."""\n', "entry_point": "f", "base_input": [[3]]}

@@ -28,7 +28,7 @@ from halo_forge.types.rows import CallRow, ProjectRow, RunRow
 from support.problems.problem_files import fault
 from support.runs.running import Events, passes, run, spec, write_answers, write_lines
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 TASK = {"id": "a", "language": "python", "prompt": "Write f."}
 ROW = TASK | {"tests": "assert f() == 1"}
@@ -48,6 +48,7 @@ def loader(*rows: object, start: str = "", name: str = "load.py") -> str:
     return name
 
 
+@pytest.mark.quick
 def test_the_rows_are_hashed_and_imported_data_is_read_again() -> None:
     loader(start="from my_rows import ROWS\ndef other(): return ROWS")
     for row in (ROW, ROW | {"tests": "assert f() == 2"}):

@@ -42,7 +42,7 @@ from support.runs.running import (
     write_problems,
 )
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 PARTS = ("parts/1.json", "parts/2.json")
 
 
@@ -71,6 +71,7 @@ def test_a_shell_pattern_that_matches_an_earlier_merge_can_be_merged_again() -> 
     assert events.notes == ["note: parts/all.json is not a shard of a run; skipped"]
 
 
+@pytest.mark.quick
 def test_the_merged_result_is_that_of_a_single_run() -> None:
     settings = {"tries": 2, "k": "1,2", "metrics": "pass^2", "price_in": 1, "price_out": 2, "shuffle": 1}
     whole, _ = run(output="parts/whole.json", **settings)

@@ -29,7 +29,7 @@ from halo_forge.types.events import Note, ignore
 from halo_forge.types.plan import DryRun
 from support.runs.running import read_json, read_lines, run, write_answers, write_lines, write_problems
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 
 def loaded(**row: Any) -> Problem:
@@ -88,7 +88,6 @@ def test_a_run_that_took_such_a_problem_for_cpp_resumes() -> None:
     assert [line["outcome"] for line in read_lines("r.samples.jsonl")] == ["accepted"] * 2
 
 
-@pytest.mark.slow
 def test_a_framework_that_does_not_work_stops_a_run_before_it_generates() -> None:
     tests = '#include <doctest.h>\nTEST_CASE("a") { CHECK(f()); }'
     write_problems("a", language="cpp", cases=None, tests=tests)

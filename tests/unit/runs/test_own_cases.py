@@ -26,7 +26,7 @@ from halo_forge.verifiers.python.harness import with_harness
 from support.problems.commit_tasks import needs
 from support.runs.running import Events, change_problems, passes, refusal, run, spec, write_answers, write_lines
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 BOX = "class Box:\n    def __init__(s, n=0): s.n = n\n    def add(s, k): s.n += k\n    def get(s): return s.n\n"
 STEPS, ARGUMENTS, RESULTS = ["Box", "add", "get"], [[1], [2], []], [None, None, 3]
@@ -68,6 +68,7 @@ def test_values_are_as_written_unless_the_row_shows_otherwise(
     assert scores(judge, problem, f"def f(x): return {right}", f"def f(x): return {wrong}") == [1, 0]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "case",
     [

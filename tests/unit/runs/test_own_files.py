@@ -24,7 +24,7 @@ from support.runs.running import (
     write_lines,
 )
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 ROW = {"n": 3, "meta": {"kind": "x"}, "ask": "Say ok.", "want": "ok", "gold": "echo ok"}
 KEYS = {"id": "meta.kind+n", "prompt": "Bash:\\n{ask}", "expected_output": "want", "language": "bash"}
@@ -40,6 +40,7 @@ def test_a_refusal_escapes_keys_that_cannot_be_printed() -> None:
     assert r"has the keys meta (\ud800, a\x1bb)" in refusal(run)
 
 
+@pytest.mark.quick
 def test_a_refusal_lists_the_keys_and_the_option_reads_them() -> None:
     write_lines("p.jsonl", [ROW])
     assert "has the keys n, meta (kind), ask, want, gold" in refusal(run)

@@ -43,7 +43,7 @@ def simulated(problems: int, samples: int, alpha: float, runs: int) -> tuple[flo
     return found / runs, widest / bound
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.parametrize(("problems", "samples", "alpha"), [(30, 8, 0.05), (164, 1, 0.05), (164, 20, 0.025)])
 def test_the_planned_difference_is_found_in_four_of_five_runs(problems: int, samples: int, alpha: float) -> None:
     power, width = simulated(problems, samples, alpha, runs=300)

@@ -91,8 +91,8 @@ def test_what_has_an_older_way_does_not_exist(machine: str, name: str) -> None:
     assert call(machine, name) == ERRNO | errno.ENOSYS
 
 
+@pytest.mark.extended
 @both
-@pytest.mark.slow
 def test_no_call_is_refused_by_mistake(machine: str) -> None:
     spans = [[int(number) for number in span.split("-")] for span in REFUSED[machine].split()]
     refused = {number for span in spans for number in range(span[0], span[-1] + 1)}

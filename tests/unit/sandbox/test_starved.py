@@ -16,7 +16,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.supervise import is_late
 
-pytestmark = pytest.mark.slow  # real processes
+pytestmark = pytest.mark.extended
 
 BUSY = """
 import os
@@ -37,7 +37,6 @@ time.sleep(1000)
 """
 
 
-@pytest.mark.slow
 def test_no_more_is_waited_than_time_goes_by() -> None:
     """Twenty processes that are in each other's way wait twenty seconds a second, taken together."""
     started = time.monotonic()

@@ -15,7 +15,7 @@ from halo_forge.sandbox.spawned import SpawnedProcess
 from halo_forge.sandbox.supervise import supervise
 from support.patience import SOON_S
 
-pytestmark = pytest.mark.slow  # real processes
+pytestmark = pytest.mark.extended
 
 LIMITS = ResourceLimits(cpu_s=5, memory_mb=256, output_bytes=1 << 20, file_mb=8, tmp_mb=16, processes=32)
 MUCH = 900_000  # bytes, more than is read at once, in a pipe that holds them all

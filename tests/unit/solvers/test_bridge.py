@@ -27,6 +27,8 @@ from halo_forge.solvers.program.bridge import Bridge, Response
 from halo_forge.solvers.program.in_flight import InFlight
 from halo_forge.types import FinishReason
 
+pytestmark = pytest.mark.extended
+
 SCHEMA = {"type": "object", "properties": {"path": {"type": "string"}}}
 READ = Tool("read", "Reads a file", SCHEMA)
 CALL = ToolCall("call_1", "read", {"path": "ä.py"})

@@ -158,7 +158,7 @@ class Unreliable:
         return said("Next.", bash(f"step {place[1]}")) if place[1] < 3 else said()
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.nightly) for seed in range(4, 100))]
 )

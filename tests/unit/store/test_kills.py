@@ -34,6 +34,8 @@ from support.runs.storing import (
     sample,
 )
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["output", "quick_folder"]  # fixtures
 
 
@@ -64,7 +66,6 @@ def test_two_processes_never_write_the_same_run(output: Path) -> None:
     RunStore.open(output, {"a": 1}).close()
 
 
-@pytest.mark.slow
 def test_many_processes_that_start_at_once(output: Path) -> None:
     code = (
         "import pathlib, sys\n"
@@ -180,7 +181,6 @@ def check_kept(output: Path, paid: Path, session: int) -> None:
     assert all(text == f"{key} " * (key[1] * 37 % 1500) for key, text in found.items())
 
 
-@pytest.mark.slow
 def test_kills_at_random_moments(output: Path, tmp_path: Path) -> None:
     paid = tmp_path / "paid.log"
     paid.touch()
@@ -310,9 +310,8 @@ print(line)
 """
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("scenario", ["mend", "fresh", "rejudge", "finish"])
-@pytest.mark.slow
-@pytest.mark.repeats(2)
 def test_a_kill_at_every_line_of_the_store(quick_folder: Path, scenario: str) -> None:
     before = quick_folder / "before"
     before.mkdir()

@@ -20,6 +20,8 @@ from halo_forge.store.record import FORMAT, ModelRecord, RunRecord, SamplingReco
 from halo_forge.store.sections import Section
 from halo_forge.types import JSONObject, PromptStyle
 
+pytestmark = pytest.mark.extended
+
 SOURCE = Path(halo_forge.__file__).parent
 GOLDEN = Path(__file__).parents[2] / "golden"
 KEYS = sorted({item.name for section in (RunRecord, ModelRecord, SamplingRecord) for item in fields(section)} | {"new"})

@@ -71,9 +71,9 @@ def cuts(content: bytes, step: int) -> list[int]:
 at_steps = pytest.mark.parametrize("step", [7, pytest.param(1, marks=pytest.mark.nightly)])
 
 
+@pytest.mark.extended
 @at_steps
 @pytest.mark.parametrize("finished", [False, True])
-@pytest.mark.slow
 def test_samples_cut_anywhere_in_the_last_two_lines(quick_folder: Path, finished: bool, step: int) -> None:
     output = quick_folder / "x.json"
     with RunStore.open(output, IDENTITY) as store:
@@ -105,8 +105,8 @@ def test_samples_cut_anywhere_in_the_last_two_lines(quick_folder: Path, finished
         assert not (quick_folder / "x.generated.jsonl").exists()
 
 
+@pytest.mark.extended
 @at_steps
-@pytest.mark.slow
 def test_generated_cut_anywhere_in_the_last_two_lines(quick_folder: Path, step: int) -> None:
     output = quick_folder / "x.json"
     with RunStore.open(output, IDENTITY) as store:
@@ -308,7 +308,7 @@ def test_repeated_generated_texts_wait_once(output: Path) -> None:
         assert [g.sample.text for g in store.waiting()] == ["one"]
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_large_run_opens_in_little_memory(output: Path) -> None:
     RunStore.open(output, IDENTITY).close()
     with (output.parent / "x.samples.jsonl").open("wb") as file:

@@ -21,6 +21,8 @@ from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 from support.problems.instances import commit_files, git
 
+pytestmark = pytest.mark.extended
+
 FILES = {".gitignore": b"build/\n*.log\n", "src/a.py": b"a = 1\n", "src/data/b.txt": b"b\n", "z.py": b"z = 1\n"}
 ANY_PATH = tuple("/".join("*" * depth) for depth in range(1, 5))
 FIX = "echo 'z = 2' >z.py"

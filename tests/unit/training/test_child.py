@@ -22,7 +22,7 @@ from halo_forge.training.raft.plan import CyclePaths
 from halo_forge.types.events import ignore
 from support.patience import SOON_S
 
-pytestmark = pytest.mark.slow  # real processes
+pytestmark = pytest.mark.extended
 
 EXAMPLE = '{"prompt": [1], "answer": [2]}\n'
 

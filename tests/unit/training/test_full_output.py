@@ -21,6 +21,8 @@ from halo_forge.training.raft.plan import RunPaths
 from halo_forge.training.raft.preview import preview
 from support.results.raft_summaries import SUMMARY, summary
 
+pytestmark = pytest.mark.extended
+
 
 def request(folder: Path, **given: Any) -> FullOptions:
     """The command's defaults, and what is given."""
@@ -52,7 +54,6 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 @pytest.mark.parametrize("given", [{"html": "out/final.json"}, {"track": ["nothing"]}, {"output": ""}])
-@pytest.mark.slow
 def test_mistakes_are_seen_before_anything_slow(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str], given: dict[str, Any]
 ) -> None:
@@ -64,13 +65,13 @@ def test_mistakes_are_seen_before_anything_slow(
     assert not Path("out").exists()
 
 
+@pytest.mark.quick
 def test_a_wrong_llama_cpp_is_seen_before_the_model_is_fetched_or_unpacked(tmp_path: Path, slow: list[str]) -> None:
     with pytest.raises(UserError, match=r"^--llama-cpp .* is not a directory"):
         run_raft(request(tmp_path / "out", export="gguf", llama_cpp=str(tmp_path / "nothing")))
     assert slow == []
 
 
-@pytest.mark.slow
 def test_the_end_of_a_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], slow: list[str]
 ) -> None:
@@ -90,7 +91,6 @@ def test_the_end_of_a_run(
     assert {record.file for record in logged} == {str(tmp_path / "out" / "summary.json")}
 
 
-@pytest.mark.slow
 def test_a_tracker_that_fails_is_a_note(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], slow: list[str]
 ) -> None:
@@ -100,7 +100,6 @@ def test_a_tracker_that_fails_is_a_note(
     assert "wandb: not logged: no route" in capsys.readouterr().err
 
 
-@pytest.mark.slow
 def test_the_advice_to_resume_does_not_start_over(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
 ) -> None:
@@ -112,7 +111,6 @@ def test_the_advice_to_resume_does_not_start_over(
         run_raft(request(tmp_path / "out", fresh=True))
 
 
-@pytest.mark.slow
 def test_a_run_that_has_to_start_over_is_not_advised_to_resume(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
 ) -> None:
@@ -124,7 +122,6 @@ def test_a_run_that_has_to_start_over_is_not_advised_to_resume(
         run_raft(request(tmp_path / "out"))
 
 
-@pytest.mark.slow
 def test_other_settings_are_refused_before_the_trial(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str]
 ) -> None:
@@ -136,6 +133,7 @@ def test_other_settings_are_refused_before_the_trial(
     assert "trial" not in slow
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("option", ["prompts", "train_prompts", "also_test"])
 def test_problems_from_a_pipe_are_refused_at_once(tmp_path: Path, slow: list[str], option: str) -> None:
     reader, writer = os.pipe()

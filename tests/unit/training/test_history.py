@@ -298,7 +298,7 @@ def test_a_reference_may_have_other_line_ends_than_its_prompt(prompt: str, solut
     assert (answer and answer.text) == "    return 1\n"
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_reference_is_not_blamed_for_tests_that_cannot_run() -> None:
     demo, events = load_problems("demo-train", 1), list[Event]()
     broken = replace(demo, problems=(replace(demo.problems[0], fault="a package is missing"),))
@@ -307,7 +307,7 @@ def test_a_reference_is_not_blamed_for_tests_that_cannot_run() -> None:
     assert events[-1].text == "0 references can be learned; left out: 1 not judged"
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_base_models_reference_ends_where_sampling_would_stop() -> None:
     bodies = {
         "needs its helper": "    return g()\n\ndef g():\n    return 1\n",

@@ -51,7 +51,7 @@ def test_without_a_readable_baseline_the_first_cycle_shows_that_a_model_thinks(t
     assert test.sampling == PLAN.tested
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_sham_whose_test_is_not_complete_is_not_compared(tmp_path: Path) -> None:
     problems = [{"id": name, "prompt": name, "language": "python", "expected_output": "1"} for name in "ab"]
     (tmp_path / "m").write_text("".join(f'{{"problem_id": "{name}", "text": "print(1)"}}\n' for name in "ab"))

@@ -41,6 +41,8 @@ from support.results.rafting import FIGURES, QWEN3_8B
 from support.runs.running import Events, refusal, write_problems
 from unit.training.test_agent import instance
 
+pytestmark = pytest.mark.extended
+
 CHAT = SimpleNamespace(style="chat", thinking_marks=None)
 
 
@@ -51,6 +53,7 @@ def set_up(root: Path, **options: Any) -> Setup:
     return Setup(spec, plan, find_model("smollm2-135m"), RunPaths(root), problems.parts, {}, None)
 
 
+@pytest.mark.quick
 def test_the_precision_is_that_of_the_main_result(tmp_path: Path) -> None:
     (greedy,), (sampled,) = (preview(set_up(tmp_path, greedy_test=wish)).precision for wish in (None, False))
     assert greedy.smallest_difference == smallest_difference(greedy.problems, 1)

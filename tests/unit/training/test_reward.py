@@ -41,6 +41,7 @@ def test_what_was_not_judged_has_none() -> None:
         reward(Verdict("p", 3, Outcome.JUDGE_ERROR, None))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("source", "flags", "warned"),
     [
@@ -50,7 +51,6 @@ def test_what_was_not_judged_has_none() -> None:
         ("int main() { int x; return y; }", ("-Wall",), None),
     ],
 )
-@pytest.mark.slow
 def test_real_compilers_warn(judges: Judges, source: str, flags: tuple[str, ...], warned: bool | None) -> None:
     context = judges.verifier(Language.CPP, Limits(), "gcc").context
     verifier = open_verifier("gcc", JudgeContext(context.sandbox, Limits(), flags))

@@ -26,8 +26,6 @@ from support.runs.running import problem, write_lines
 ANSWERS = {"easy": "11111111", "late": "00100000", "never": "00000000", "full": "00000000", "solved": "11111111"}
 
 
-@pytest.mark.slow
-@pytest.mark.smoke
 def test_a_problem_is_sampled_until_it_has_enough(tmp_path: Path) -> None:
     rows = {
         "p": [{"id": name, "prompt": name, "language": "python", "expected_output": "1"} for name in ANSWERS],
@@ -59,7 +57,7 @@ def test_a_problem_is_sampled_until_it_has_enough(tmp_path: Path) -> None:
     assert cycle_figures(result, [1])["outcomes"] == {"accepted": 2, "wrong_answer": 5, "judge_error": 1}
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_sample_without_a_verdict_does_not_show_that_a_problem_is_solved(tmp_path: Path) -> None:
     right = {"problem_id": "a", "text": "echo ok"}
     write_lines(f"{tmp_path}/p", [problem("a")])

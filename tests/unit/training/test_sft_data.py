@@ -636,7 +636,7 @@ def test_stopped_while_it_reads(file: Callable[..., str]) -> None:
 class TestHub:
     """What the package ``datasets`` says, without a network."""
 
-    @pytest.mark.slow
+    @pytest.mark.extended
     @pytest.mark.engines("datasets")
     def test_it_cannot_be_reached(self, monkeypatch: pytest.MonkeyPatch) -> None:
         datasets = pytest.importorskip("datasets")
@@ -704,6 +704,8 @@ def base_directory(model_directory: Path, tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.extended
+@pytest.mark.engines
 def test_a_model_that_chats(file: Callable[..., str], model_directory: Path) -> None:
     words = load_tokenizer(model_directory, SamplingSettings())
     assert (words.style, words.eos_token_id) == (PromptStyle.CHAT, END)
@@ -717,6 +719,8 @@ def test_a_model_that_chats(file: Callable[..., str], model_directory: Path) -> 
     assert text[1][1] == "a<|im_end|>"
 
 
+@pytest.mark.extended
+@pytest.mark.engines
 def test_a_prompt_in_the_models_own_template_stays_as_it_is(file: Callable[..., str], model_directory: Path) -> None:
     words = load_tokenizer(model_directory, SamplingSettings())
     prompt = chatml(MESSAGE) + "<|im_start|>assistant\n"
@@ -724,6 +728,8 @@ def test_a_prompt_in_the_models_own_template_stays_as_it_is(file: Callable[..., 
     assert words.text_of(found.input_ids) == f"{prompt}a<|im_end|>"
 
 
+@pytest.mark.extended
+@pytest.mark.engines
 def test_a_base_model(file: Callable[..., str], base_directory: Path) -> None:
     words = load_tokenizer(base_directory, SamplingSettings())
     assert (words.style, words.eos_token_id) == (PromptStyle.COMPLETION, END)
@@ -734,6 +740,8 @@ def test_a_base_model(file: Callable[..., str], base_directory: Path) -> None:
         read(file({"messages": TURNS}), words)
 
 
+@pytest.mark.extended
+@pytest.mark.engines
 def test_a_model_that_thinks(file: Callable[..., str], thinking_directory: Path) -> None:
     words = load_tokenizer(thinking_directory, SamplingSettings())
     (found,) = read(file(PAIR), words)
@@ -741,6 +749,8 @@ def test_a_model_that_thinks(file: Callable[..., str], thinking_directory: Path)
     assert whole.endswith("<|im_start|>assistant\n<think>\n\n</think>\n\na<|im_end|>")
 
 
+@pytest.mark.extended
+@pytest.mark.engines
 def test_a_template_that_refuses(file: Callable[..., str], thinking_directory: Path) -> None:
     (thinking_directory / "chat_template.jinja").write_text("{{ raise_exception('roles must alternate') }}")
     words = load_tokenizer(thinking_directory, SamplingSettings())
@@ -749,6 +759,8 @@ def test_a_template_that_refuses(file: Callable[..., str], thinking_directory: P
     assert str(caught.value) == ("the chat template refused a.jsonl:1: roles must alternate; fix its messages")
 
 
+@pytest.mark.extended
+@pytest.mark.engines
 def test_the_longest_text(model_directory: Path) -> None:
     assert (
         context_length(model_directory)

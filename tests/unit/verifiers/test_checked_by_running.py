@@ -17,6 +17,7 @@ BY_CASES = Problem("p", "", Language.JAVASCRIPT, cases=(Case("", "1\n"), Case(""
 BY_TESTS = Problem("p", "", Language.JAVASCRIPT, tests="const assert = require('assert');\nassert.equal(f(1), 2);\n")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("problem", "source", "outcome", "checks"),
     [
@@ -32,7 +33,6 @@ BY_TESTS = Problem("p", "", Language.JAVASCRIPT, tests="const assert = require('
         pytest.param(BY_TESTS, "const f = (x => x + 1;\n", Outcome.COMPILE_ERROR, 2, id="can't be tested"),
     ],
 )
-@pytest.mark.slow
 def test_a_source_is_checked_when_no_run_of_it_ended_well(
     sandbox: Sandbox, problem: Problem, source: str, outcome: Outcome, checks: int
 ) -> None:

@@ -103,10 +103,10 @@ def test_headers_are_added_only_where_they_are_missing() -> None:
     assert includes.missing_headers("// sort(a);", "", headers) == ""
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("lexer", [C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST])
 @pytest.mark.parametrize("part", ["a ", "f{\n", "}\n", "#[", "@a(", "func (a ", "let x = ", "use a\n", "<", "\n"])
 @pytest.mark.parametrize("length", [20_000, pytest.param(100_000, marks=pytest.mark.nightly)])
-@pytest.mark.slow
 def test_reading_declarations_takes_linear_time(lexer: Lexer, part: str, length: int) -> None:
     text = part * (length // len(part))
     assert "".join(one.text for one in declarations(text, lexer)).strip() == text.strip()

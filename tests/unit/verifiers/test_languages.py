@@ -250,8 +250,9 @@ class TestWarm:
         assert os.readlink(place / "link") == "/bin/true"
         assert {path.lstat().st_uid for path in (place, *place.iterdir())} == {os.geteuid()}
 
+    @pytest.mark.extended
+    @pytest.mark.nightly(cases=["go"])
     @pytest.mark.parametrize("name", ["go", "java"])
-    @pytest.mark.slow
     def test_verdicts_do_not_depend_on_it(self, name: str, tmp_path: Path, sandbox: Sandbox) -> None:
         (tmp_path / "halo-forge").write_text("a file in the way")
         (spec,) = TOOLCHAINS[name].values()

@@ -22,6 +22,8 @@ from halo_forge.types import Language, Limits, Problem
 from halo_forge.types.events import ignore
 from halo_forge.verifiers.python.processes import runs_in_process
 
+pytestmark = pytest.mark.extended
+
 CASE = "import unittest\nclass T(unittest.TestCase):\n    def test_it(self):\n        "
 PLAIN = [
     "assert sorted(f([2, 1]), key=lambda x: -x) == [2, 1] and f([]) is None",

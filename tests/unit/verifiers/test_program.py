@@ -23,8 +23,8 @@ def test_answers_beyond_the_cap_are_refused(form: SampleForm, language: Language
     assert refused == Refusal(Outcome.COMPILE_ERROR, words)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("form", SampleForm)
-@pytest.mark.slow
 def test_the_cap_itself_is_allowed(form: SampleForm) -> None:
     text = LINE + "#" * (MAX_CHARACTERS - len(LINE))
     assert answered(text, form) == text

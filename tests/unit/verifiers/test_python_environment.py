@@ -19,7 +19,7 @@ from halo_forge.verifiers.python.verifier import PythonVerifier
 from halo_forge.verifiers.tools.interpreter import Interpreter, find_interpreter
 from support.judge.environments import add_installed, make_environment
 
-pytestmark = pytest.mark.slow  # real environments
+pytestmark = pytest.mark.extended
 
 USES_GREETING = "import greeting\ndef f(name):\n    return greeting.greet(name)\n"
 DOUBLES = "def f(numbers):\n    return numbers * 2\n"
@@ -89,7 +89,7 @@ def test_a_wrong_array_does_not_pass(sandbox: Sandbox, interpreter: Interpreter)
         "pd.DataFrame({'n': pd.Series([1, 2], index=pd.date_range('2020', '2020-01-02'), name='n')})",
     ],
 )
-@pytest.mark.repeats(2)
+@pytest.mark.nightly(after=2)
 def test_tables_of_pandas_are_compared_as_they_are(sandbox: Sandbox, interpreter: Interpreter, made: str) -> None:
     pytest.importorskip("pandas")
     tests = f"import pandas as pd\nwanted = {made}\npd.testing.assert_frame_equal(f(wanted), wanted)\n"
@@ -136,7 +136,6 @@ def _other_pythons() -> list[str]:
     return [found[minor] for minor in sorted({*sorted(found)[:1], *sorted(found)[-1:]})]
 
 
-@pytest.mark.slow
 def test_another_version_of_python(sandbox: Sandbox, directory: Path) -> None:
     pythons = _other_pythons()
     if not pythons:

@@ -54,7 +54,7 @@ def test_the_system_may_end_who_is_beyond_its_time(
     assert verifier.verify(problem, Sample("p", 0, source)).outcome is outcome
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_machine_that_was_late_is_no_compile_error(sandbox: Sandbox) -> None:
     context = JudgeContext(Late(sandbox), Limits(cpu_s=1.0))
     problem = Problem("p", "Print 0.", Language.PYTHON, cases=(Case("", "0"),))

@@ -49,7 +49,7 @@ def test_the_prompt_counts_where_it_is_code() -> None:
     assert not _is_traceless("assert f(1) == 2", 'import sys\n\ndef f(x):\n    """Add."""')
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_the_usual_suites_leave_nothing() -> None:
     for name in ("humaneval", "composed:200"):
         problems = load_problems(name, None).problems

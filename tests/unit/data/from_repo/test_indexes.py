@@ -20,6 +20,8 @@ from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types.project import Tree
 from support.problems.commit_tasks import needs
 
+pytestmark = pytest.mark.extended
+
 PROJECT = '[project]\nname = "shop"\ndependencies = ["a"]\n'
 LOCKED = '[[package]]\nname = "a"\nversion = "1"\n'
 EXPLICIT = '[tool.uv]\nsources.a.index = "own"\nindex = [{name = "own", url = "URL", explicit = true}]'
@@ -77,6 +79,7 @@ def test_a_private_name_never_gets_the_public_package(
     assert {file.stem: file.read_text() for file in tmp_path.glob("target/*.py")} == installed
 
 
+@pytest.mark.quick
 def test_only_registries_and_their_credentials_are_taken_from_nodes_settings() -> None:
     old = "\ufeff@a:registry=old\r\ngit=./run\r\nregistry=https://registry.npmjs.org/\r\n//x/:_authToken=${NOT_SET}\r\n"
     assert node_settings([old]) == "@a:registry=old\n"

@@ -77,7 +77,7 @@ def test_a_proxys_refusal_names_the_proxy_and_not_its_password(
             assert "hunter2" not in str(raised.value)
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_proxy_that_is_down_is_not_taken_for_the_server(private: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("https_proxy", f"127.0.0.1:{free_port()}")
     with pytest.raises(UserError, match=r"the proxy in https_proxy fails .* correct that variable"):

@@ -261,8 +261,8 @@ FAULTS = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", FAULTS.values(), ids=FAULTS.keys())
-@pytest.mark.slow
 def test_a_fault_passes(fault: Act) -> None:
     with serving(once(fault)) as server:
         samples = drawn(server, 4, retry=replace(HASTY, timeout_s=2.0) if fault.end is End.STALL else HASTY)
@@ -270,7 +270,7 @@ def test_a_fault_passes(fault: Act) -> None:
     assert len(server.asked) >= 6
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_retry_after_is_heeded() -> None:
     arrivals: list[float] = []
 
@@ -297,9 +297,9 @@ def test_who_asks_for_an_hour_is_given_up(header: Callable[[], str]) -> None:
     assert len(server.asked) == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", [FAULTS["500"], FAULTS["429"], FAULTS["a reset"], FAULTS["no JSON"]])
-@pytest.mark.slow
-@pytest.mark.repeats(2)
+@pytest.mark.nightly(after=2)
 def test_a_server_that_only_fails_is_given_up(fault: Act) -> None:
     with serving(lambda *_: fault) as server, pytest.raises(EngineError) as caught:
         drawn(server, 3, retry=replace(HASTY, max_outage_s=2.0))
@@ -515,7 +515,7 @@ def test_a_server_without_models() -> None:
         next(opened(server.url))
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_no_server() -> None:
     with serving() as server:
         url = server.url

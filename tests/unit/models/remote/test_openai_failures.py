@@ -140,7 +140,7 @@ def test_a_prompt_is_too_long_only_if_it_exceeds_the_context(prompt_tokens: int,
         assert ask(server)[0].finish_reason is finish
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_nothing_times_out_while_tokens_arrive() -> None:
     """The server has one slot, so the second request hears nothing while the first one is answered."""
     slow = stream(*[delta(content="x")] * 30, delta("stop"), gap_s=0.05)
@@ -150,7 +150,7 @@ def test_nothing_times_out_while_tokens_arrive() -> None:
     assert len(server.asked) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_comments_that_keep_a_connection_open_are_silence() -> None:
     idle = stream(*[": PROCESSING"] * 10_000, gap_s=0.05)
     with serving(lambda n, body: right(n, body) if n else idle) as server:

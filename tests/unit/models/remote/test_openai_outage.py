@@ -65,7 +65,7 @@ def draw_through_an_outage(server: Server, samples: int, outage_s: float, retry:
     assert seen == Counter({(p.id, index): 1 for p in PROBLEMS for index in range(samples)})
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_an_outage() -> None:
     retry = RetryPolicy(timeout_s=60.0, max_outage_s=60.0, max_attempts=50, first_delay_s=0.02, max_delay_s=0.3)
     with serving(stressed) as server:
@@ -94,7 +94,7 @@ def test_twenty_seconds_in_two_thousand_requests() -> None:
     assert len(server.asked) >= 2000
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_server_that_is_gone_for_good() -> None:
     retry = RetryPolicy(timeout_s=60.0, max_outage_s=1.0, first_delay_s=0.02, max_delay_s=0.3)
     came: list[Sample] = []

@@ -19,7 +19,7 @@ from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sampl
 from support.servers.services import KEY, SERVICES, TEXT, Service, ServiceServer, running
 from support.servers.serving import Act, Body, error
 
-pytestmark = pytest.mark.slow  # a server for each
+pytestmark = pytest.mark.extended
 
 PROBLEMS = [Problem(name, f"Write {name}.", Language.CPP) for name in "ab"]
 CODE = Problem("code", "def f():\n", Language.PYTHON, prompt_is_code=True)
@@ -37,7 +37,7 @@ def sampled(
 
 
 def names() -> list[object]:
-    return [pytest.param(name, marks=pytest.mark.slow) if name == "broken list" else name for name in SERVICES]
+    return [pytest.param(name, marks=pytest.mark.extended) if name == "broken list" else name for name in SERVICES]
 
 
 @pytest.mark.parametrize("name", names())

@@ -19,6 +19,8 @@ from support.servers.asking import HASTY, ask
 from support.servers.limited import REFUSALS, Limited, Noisy, task
 from support.servers.serving import Act, Body, Server, delta, error, serving, stream
 
+pytestmark = pytest.mark.extended
+
 DEFAULT = {"max_tokens": 4096, "think_room": 32_768}
 FIRST_SEED = int(os.environ.get("FIRST_SEED", "0"))
 MARGIN = 150  # the prompt, the code after the thinking, and the client's margin
@@ -50,7 +52,7 @@ def may_lack_verdict(traits: Limited, length: int) -> bool:
     return not (traits.continues and traits.repeats) and length + MARGIN > traits.quota / 2
 
 
-@pytest.mark.repeats(30)
+@pytest.mark.nightly(after=30)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 500))
 def test_an_answer_is_whole_if_it_fits_and_else_reported_as_cut(seed: int) -> None:
     draw = random.Random(seed)
@@ -90,7 +92,7 @@ def whole_answers(noisy: Noisy, listed: dict[str, Any], lengths: list[int], temp
     return verdicts
 
 
-@pytest.mark.repeats(12)
+@pytest.mark.nightly(after=12)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 1000))
 def test_chance_failures_change_no_verdict(seed: int) -> None:
     draw = random.Random(seed)
@@ -277,6 +279,7 @@ def test_a_rate_limit_after_a_streams_opening_event_uses_up_no_paid_attempt() ->
     assert sample.text.endswith(RIGHT)
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("traits", [Limited(cap=8192), Limited(context=2048), Limited(quota=30_000)], ids=str)
 def test_a_limit_is_found_once(traits: Limited) -> None:
     with serving(traits) as server:

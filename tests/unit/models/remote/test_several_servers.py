@@ -21,7 +21,7 @@ from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample
 from support.servers.serving import Act, Body, Server, answer, serving
 
-pytestmark = pytest.mark.slow  # they wait until servers are given up
+pytestmark = pytest.mark.extended
 
 PROBLEMS = [Problem(f"p{number}", f"Say {number}.", Language.PYTHON) for number in range(20)]
 SETTINGS = SamplingSettings(seed=3)

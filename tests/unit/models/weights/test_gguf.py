@@ -33,6 +33,7 @@ def words(name: str, *values: str) -> bytes:
     return string(name) + struct.pack("<IIQ", 9, 8, len(values)) + b"".join(map(string, values))
 
 
+@pytest.mark.extended
 def test_the_built_in_model(model_path: Path) -> None:
     header = read_header(model_path)
     assert (header.architecture, header.context_length, header.layers) == ("llama", 8192, 31)

@@ -100,7 +100,7 @@ class TestTheSet:
         assert content(composed) == CONTENT
         assert composed.hash == HASH
 
-    @pytest.mark.slow
+    @pytest.mark.extended
     def test_it_is_what_the_generator_makes_in_every_process(self) -> None:
         with gzip.open(DATA, "rt") as file:
             expected = "".join(itertools.islice(file, 200))

@@ -14,6 +14,8 @@ from halo_forge.types import Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges
 
+pytestmark = pytest.mark.extended
+
 ADD = "a, b = map(int, input().split())\n"
 SOLUTION = "class Solution:\n    def f(self, *given):\n        "
 WORKS = "import time\n{}end = time.process_time() + 0.6\n{}while time.process_time() < end: pass\n"
@@ -131,12 +133,10 @@ class TestTimeLimit:
 
     LIMITS = Limits(cpu_s=1.0)
 
-    @pytest.mark.slow
     def test_of_a_program(self, judges: Judges, tmp_path: Path) -> None:
         asked = problem(tmp_path, [(str(n), str(n)) for n in range(3)])
         assert verdict(judges, asked, WORKS.format("", "") + "print(input())", self.LIMITS).passed
 
-    @pytest.mark.slow
     def test_of_a_function(self, judges: Judges, tmp_path: Path) -> None:
         asked = problem(tmp_path, [([n], n) for n in range(3)], "f")
         answer = SOLUTION + WORKS.format(" " * 8, " " * 8) + " " * 8 + "return given[0]"
@@ -151,7 +151,6 @@ class TestTimeLimit:
             ("while given[0] == 2: pass\n        return 0", "wrong_answer", 1),
         ],
     )
-    @pytest.mark.slow
     def test_a_test_that_does_not_end(
         self, judges: Judges, tmp_path: Path, body: str, outcome: str, passed: int
     ) -> None:

@@ -97,7 +97,7 @@ def test_a_set_without_input_gets_a_warning() -> None:
     assert shown_tests_warning(load_problems("humaneval").problems) is None
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_wrong_value_is_a_wrong_answer_and_no_crash(tmp_path: Path) -> None:
     problems, samples = tmp_path / "p.jsonl", tmp_path / "s.jsonl"
     problems.write_bytes(FILE)

@@ -109,8 +109,8 @@ def test_each_tracker_once() -> None:
     assert check_trackers(["tensorboard", "tensorboard"]) == ("tensorboard",)
 
 
+@pytest.mark.extended
 @needs_tensorboard
-@pytest.mark.slow
 def test_a_tracker_that_cannot_write(tmp_path: Path) -> None:
     (tmp_path / "tensorboard").write_text("no folder")
     reason = post("tensorboard", record(tmp_path), threading.Event())
@@ -119,8 +119,8 @@ def test_a_tracker_that_cannot_write(tmp_path: Path) -> None:
     assert "\n" not in reason
 
 
+@pytest.mark.extended
 @needs_tensorboard
-@pytest.mark.slow
 def test_no_secret_of_the_environment_is_shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "hunter22").write_text("no folder")
     monkeypatch.setenv("SOME_API_KEY", "hunter22")

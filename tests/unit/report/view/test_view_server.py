@@ -33,6 +33,8 @@ from support.results.raft_summaries import summary
 from support.results.viewing import viewing
 from support.runs.storing import files_in, judge, sample
 
+pytestmark = pytest.mark.extended
+
 GOLDEN = Path(__file__).parents[3] / "golden"
 LONG = "# " + "long " * 20_000 + 'Ärger "quoted"\n'
 
@@ -78,6 +80,7 @@ def url(folder: Path) -> Iterator[str]:
         yield server.url
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("token", ["", "wrong/", "%C3%A4/"])
 def test_a_request_without_the_token_is_refused(url: str, token: str) -> None:
     base = url.rsplit("/", 2)[0] + "/" + token
@@ -196,7 +199,6 @@ def test_an_answer_is_shown_as_it_grows(tmp_path: Path) -> None:
     assert shown == [("1 token, thinking", "Hm."), ("2 tokens, answering", "Hm.\n\n42")]
 
 
-@pytest.mark.slow
 def test_a_run_that_starts_over_is_read_again(folder: Path, tmp_path: Path) -> None:
     copy = Path(shutil.copytree(folder, tmp_path / "copy"))
     with viewing(copy) as server:
@@ -263,7 +265,6 @@ def test_deeply_nested_files_break_only_their_own_run(folder: Path, tmp_path: Pa
         assert get(server.url, "search", run="zero.json", text="more")[0] == 200
 
 
-@pytest.mark.slow
 def test_the_command_prints_its_address_and_refuses_a_taken_port(folder: Path) -> None:
     command = [sys.executable, "-m", "halo_forge", "view"]
     with subprocess.Popen([*command, "--port", "0"], cwd=folder.parent, stdout=subprocess.PIPE, text=True) as server:

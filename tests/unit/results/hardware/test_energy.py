@@ -183,7 +183,7 @@ def test_clock_that_is_set_back_costs_no_energy() -> None:
     assert hardware(session).gpu_energy_wh == pytest.approx(sum(head["exact_wh"]), rel=0.01)
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_days_of_looks_stay_few_slices_and_lose_nothing() -> None:
     looks = 20_000
     session = looked_at([listed(Reading(energy_j=3.0 * i, memory_bytes=i) for i in range(looks))], range(looks))

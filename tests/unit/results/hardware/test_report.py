@@ -92,7 +92,7 @@ def test_energy_that_is_not_known_has_its_reason_only_in_the_file() -> None:
     assert as_json(found)["reasons"]["energy_wh"].startswith("NVIDIA RTX A: energy is known for ")
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_server_may_be_elsewhere() -> None:
     recording, _ = Recording.of("two_gpus.jsonl")
     session = recording.played()

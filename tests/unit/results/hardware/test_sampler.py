@@ -29,7 +29,7 @@ def busy_for_looks(kept: list[Session], looks: int) -> None:
         sum(range(100_000))
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_real_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sampler, "_INTERVAL_S", 0.05)
     monkeypatch.setattr(sampler, "_STORE_INTERVAL_S", 0.0)

@@ -31,7 +31,7 @@ from support.patience import SOON_S
 from support.runs.running import RIGHT, Events, plan, read_json, read_lines, refusal, run, spec, write_problems
 from support.servers.serving import Act, Body, End, delta, error, prompt_of, serving, stream
 
-pytestmark = [pytest.mark.usefixtures("folder"), pytest.mark.slow]
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 FIRST_SEED = int(os.environ.get("FIRST_SEED", "0"))
 PRICES = {"price_in": 0, "price_out": 100}
@@ -99,7 +99,7 @@ class Gateway:
         return replace(act, after_s=min(tokens, self.patience) / TOKENS_PER_S)
 
 
-@pytest.mark.repeats(3)
+@pytest.mark.nightly(after=3)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 200))
 def test_the_bill_stays_near_the_limit_through_breaks_time_outs_and_kills(
     seed: int, monkeypatch: pytest.MonkeyPatch, record_property: Callable[[str, object], None]
@@ -144,7 +144,7 @@ def test_each_reply_has_the_price_of_its_tier_and_a_run_resumes_in_another(monke
     assert both.cost.total == pytest.approx(1.25 * (dear.cost.total or 0))
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 @pytest.mark.parametrize(("failure", "estimated"), [(BROKEN, 0.2), (TIMED_OUT, 0.2), (error(429, "later"), 0)])
 def test_a_broken_request_is_estimated_apart_and_a_refused_one_is_free(failure: Act, estimated: float) -> None:
     with serving(lambda number, _: answered() if number else failure) as server:

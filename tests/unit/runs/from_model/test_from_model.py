@@ -51,7 +51,7 @@ from support.runs.running import (
 from support.runs.storing import judge, sample
 from support.servers.serving import Act, Body, answer, error, serving
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 
 @pytest.fixture

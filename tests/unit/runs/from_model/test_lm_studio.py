@@ -12,7 +12,7 @@ from support.servers.asking import ask
 from support.servers.limited import Limited, task
 from support.servers.serving import Act, Body, answer, serving
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 
 OWNER, NAMES = "organization_owner", ("other", "coder", "nomic")
 

@@ -60,7 +60,7 @@ def test_an_answer_stays_cut_where_the_memory_ends() -> None:
     assert (sample.anomalies, contexts) == ((Anomaly.CONTEXT_FULL,), [4096, 6144])
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 def test_a_stored_run_keeps_its_context(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     write_problems("a")

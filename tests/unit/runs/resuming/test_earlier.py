@@ -50,9 +50,9 @@ MISREAD = {  # a row, a right answer, and the fields that version 1.3 read diffe
 }
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 @pytest.mark.usefixtures("folder")
-@pytest.mark.repeats(3)
+@pytest.mark.nightly(after=3)
 @pytest.mark.parametrize("language", MISREAD)
 def test_a_run_of_misread_rows_resumes_and_is_judged_again(language: str) -> None:
     if missing := missing_tools(Language(language)):

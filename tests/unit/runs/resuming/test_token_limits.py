@@ -16,7 +16,7 @@ from support.runs.running import RIGHT, WRONG, files_in, plan, read_json, read_l
 from support.servers.serving import Act, answer, serving
 from support.servers.writer import PROMPT_TOKENS, Writer, prose
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 LONG_ANSWER = f"{prose(200)}\n{RIGHT}"
 
@@ -101,7 +101,7 @@ def test_the_first_answers_give_the_expected_tokens_and_price() -> None:
     assert line.endswith("$2.00; --think-budget or --thinking off lowers that")
 
 
-@pytest.mark.smoke
+@pytest.mark.quick
 @pytest.mark.parametrize("cut_at", [150, 300])
 @pytest.mark.parametrize("higher", [{}, {"max_tokens": 500}, {"think_budget": 300}])
 def test_a_higher_limit_continues_the_thinking_or_the_answer(cut_at: int, higher: dict[str, int]) -> None:

@@ -31,7 +31,7 @@ from halo_forge.types.usage import Spent, Usage
 from support.runs.running import RIGHT, WRONG, passes, plan, read_json, read_lines, refusal, run, write_problems
 from support.servers.serving import Act, Body, delta, error, prompt_of, serving, stream
 
-pytestmark = pytest.mark.usefixtures("folder")
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
 FIRST_SEED = int(os.environ.get("FIRST_SEED", "0"))
 PRICES = {"price_in": 0, "price_out": 100}  # 1,000 tokens cost ten cents
@@ -66,7 +66,7 @@ def answer_lengths(draw: random.Random) -> list[int]:
     return [1 + round(median * draw.lognormvariate(0, 1.2)) for _ in range(200)]
 
 
-@pytest.mark.repeats(4)
+@pytest.mark.nightly(after=4)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 200))
 def test_a_limit_holds_and_the_continued_run_equals_an_unlimited_one(seed: int) -> None:
     draw = random.Random(seed)
@@ -88,6 +88,7 @@ def test_a_limit_holds_and_the_continued_run_equals_an_unlimited_one(seed: int) 
     assert sum(service.bill) == pytest.approx(whole) == continued.cost.total
 
 
+@pytest.mark.quick
 def test_the_limit_counts_earlier_samples_without_prices_and_later_tries() -> None:
     write_problems("ab")
     with serving(service := Service()) as server:
@@ -206,7 +207,6 @@ def test_the_plan_has_a_likely_range_and_the_source_of_its_prices() -> None:
     assert "$3 in and $15 out for a million tokens (the service's prices)" in text
 
 
-@pytest.mark.slow
 def test_a_decision_has_one_limit_and_a_price_for_each_model() -> None:
     write_problems(map(str, range(20)))
     cheap, dear = Service(), Service()
@@ -219,7 +219,6 @@ def test_a_decision_has_one_limit_and_a_price_for_each_model() -> None:
     assert (len(cheap.bill), len(dear.bill)) == (20, 5)
 
 
-@pytest.mark.slow
 def test_a_suite_has_one_limit_and_its_local_models_are_free() -> None:
     with serving(service := Service()) as server:
         paid = {"model": server.url, "concurrency": 1, **PRICES}  # so that the last money goes to the first sample
