@@ -11,7 +11,7 @@ endif
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-all test-container test-wine test-extended engines test-engines test-extras test-python test-servers test-upgrade test-vllm-cuda mutants lock check format docs site picture nightly clean
+.PHONY: demo test test-all test-container test-wine test-extended engines test-engines test-extras test-python test-servers test-times test-upgrade test-vllm-cuda mutants lock check format docs site picture nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -20,7 +20,7 @@ demo: $(VENV)/installed
 	@echo
 	@echo "halo-forge is in $(VENV): 'source $(BIN)/activate' makes the command known to this shell."
 
-# The tests of a file share what takes long to make. Files come in their order, which leaves short ones for the end.
+# The tests of a file share what takes long to make. Files come in their order, which is the longest first.
 # CI sets CHECK_SUITE: a skip that is not on the list fails, and the heaviest files are printed.
 PYTEST_OPTIONS := -n auto --dist loadfile --no-loadscope-reorder $(if $(CHECK_SUITE),--strict-skips --heaviest 15)
 PYTEST := $(BIN)/pytest $(PYTEST_OPTIONS)
@@ -32,6 +32,11 @@ test: $(VENV)/installed-dev
 
 # All but the nightly tests. The engines come last, because some tests need them to be absent.
 test-all: test test-extended test-engines
+
+# Measures each test file again, and writes tests/cpu_seconds.json.
+test-times:
+	PYTEST_ADDOPTS="--heaviest 20 --store-times" $(MAKE) test test-extended
+	PYTEST_ADDOPTS="--heaviest 20 --store-times" $(MAKE) test-engines VENV=$(VENV)/engines
 
 test-extended: $(VENV)/installed-dev
 	$(PYTEST) --stage extended -m "not engines"
