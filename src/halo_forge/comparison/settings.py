@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from halo_forge.legacy.runs import upgraded_limits
 from halo_forge.results.schema import Result
 from halo_forge.store.record import RunRecord
-from halo_forge.verifiers.config import ALWAYS_RECORDED, CSHARP_COMPILERS, DEFAULTS, comparable_limits
+from halo_forge.verifiers.config import ALWAYS_RECORDED, CSHARP_COMPILERS, DEFAULTS
 
 UNKNOWN = object()
 _LIMIT_LABELS = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
@@ -80,7 +81,7 @@ def _of_judge(name: str, run: RunRecord) -> Any:
 
 
 def _limit(name: str, run: RunRecord) -> Any:
-    return comparable_limits(run.limits.to_json()).get(name, UNKNOWN)
+    return upgraded_limits(run.limits.to_json()).get(name, UNKNOWN)
 
 
 def _of_sampling(name: str, run: RunRecord) -> Any:

@@ -15,6 +15,7 @@ from typing import Annotated, Any
 import msgspec
 
 from halo_forge.errors import SampleFileError, os_errors
+from halo_forge.legacy.runs import upgraded_verdict
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
 from halo_forge.types.episode import Episode
 from halo_forge.types.usage import Latency
@@ -154,11 +155,6 @@ class JudgedLine(GeneratedLine, frozen=True, kw_only=True):
     judge_revision: Count = UNRECORDED_REVISION
 
 
-# Up to 1.5, only the start of a judge error's detail showed its cause.
-_FORMER_CAUSES = {
-    "the tests can't be used: ": ErrorCause.UNUSABLE_TESTS,
-    "the answer passes only in the process of its tests": ErrorCause.NEEDS_ONE_PROCESS,
-}
 _FIELD_NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kind)] for kind in (Sample, Verdict)}
 # These fields are written only if they are not None.
 _OPTIONAL_FIELDS = frozenset(
@@ -267,10 +263,8 @@ def decode_generated(raw: bytes) -> GeneratedSample:
 def decode_judged(raw: bytes) -> JudgedSample:
     """The judged sample in a line. Raises `ValueError` if the line is not one."""
     line = decode_as(JudgedLine, raw)
-    if line.outcome is Outcome.JUDGE_ERROR and line.cause is None:
-        cause = next((cause for start, cause in _FORMER_CAUSES.items() if line.detail.startswith(start)), None)
-        line = msgspec.structs.replace(line, cause=cause)
-    return JudgedSample(_extract(line, Sample), _extract(line, Verdict), line.times, line.judge_revision)
+    verdict = upgraded_verdict(_extract(line, Verdict), line.judge_revision)
+    return JudgedSample(_extract(line, Sample), verdict, line.times, line.judge_revision)
 
 
 def _extract[T](line: GeneratedLine, kind: type[T]) -> T:

@@ -2,7 +2,7 @@
 
 Code reads them only through these fields, which have the names of their keys. docs/reference/results.md defines them.
 A setting that is only stored and compared, such as ``top_p``, needs no field. `halo_forge.store.sections` has the rules
-of reading and writing, and `halo_forge.store.migrations` converts the records of earlier releases.
+of reading and writing, and `halo_forge.legacy.runs` gives a stored record today's shape.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Literal, Self
 
-from halo_forge.store import migrations
+from halo_forge.legacy import runs as legacy
 from halo_forge.store.sections import KEEPS_KEY, Section
 from halo_forge.types import JSONObject, PromptStyle
 
@@ -19,7 +19,7 @@ FORMAT = 6  # increase it when a reader of problems is fixed, see `halo_forge.ru
 VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 
 LimitOrigin = Literal["default", "former_default", "chosen"]
-"""A run that version 1.2 has started keeps that version's default. An option, a protocol or the set may choose."""
+"""Today's default, another default that a resumed run keeps, or the choice of an option, a protocol or the set."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -67,7 +67,7 @@ class ModelRecord(Section):
     @property
     def settings_in_version(self) -> list[str]:
         """The engine's settings as its first version shows them, to compare with a record that lacks `runs_as`."""
-        return migrations.settings_in_version(str(self.engine_version).split(VERSION_SEPARATOR)[0])
+        return legacy.settings_in_version(str(self.engine_version).split(VERSION_SEPARATOR)[0])
 
     @property
     def dtype_option(self) -> dict[str, str]:
@@ -141,7 +141,7 @@ class SamplingRecord(Section):
     few_shot: FewShotRecord = field(default_factory=FewShotRecord)
     agent: AgentRecord = field(default_factory=AgentRecord)
 
-    _upgraded = staticmethod(migrations.upgraded_sampling)
+    _upgraded = staticmethod(legacy.upgraded_sampling)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -279,7 +279,7 @@ class RunRecord(Section):
     looks: LooksRecord = field(default_factory=LooksRecord)
     official_report: str | None = None  # see `halo_forge.results.swe_bench`
 
-    _upgraded = staticmethod(migrations.upgraded_run)
+    _upgraded = staticmethod(legacy.upgraded_run)
 
     @classmethod
     def of_result(cls, document: object) -> Self:
@@ -298,7 +298,7 @@ class RunRecord(Section):
     @property
     def may_have_misread_samples(self) -> bool:
         """Whether the file of samples has to be read again, although it is unchanged."""
-        return self.format in migrations.FORMATS_WITH_MISREAD_SAMPLES
+        return self.format in legacy.FORMATS_WITH_MISREAD_SAMPLES
 
     @property
     def lists_tools(self) -> bool:
@@ -321,7 +321,7 @@ class RunRecord(Section):
 
     @property
     def has_other_format(self) -> bool:
-        """Whether the release that stored the run may have read its problems differently."""
+        """Whether the run's problems may have been read differently when it was stored."""
         return self.format not in (None, FORMAT)
 
     def with_agent(self, agent: AgentRecord) -> Self:

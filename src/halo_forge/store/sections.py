@@ -1,6 +1,6 @@
 """Reads a JSON object as a frozen dataclass, and writes it back without losing anything.
 
-A file may come from an earlier or a later release, or from another tool. So reading refuses nothing, and writing
+A file may come from any release, or from another tool. So reading refuses nothing, and writing
 changes only the keys whose fields were replaced. Unknown keys, nulls and the order of the keys stay as they were.
 """
 
@@ -53,7 +53,7 @@ class Section:
 
     @staticmethod
     def _upgraded(data: JSONObject, /) -> JSONObject:
-        """`data` with what an earlier release did not write. That is only read, and is not written back."""
+        """`data` in today's shape, from `halo_forge.legacy`. What that adds is only read, and is not written back."""
         return data
 
     def to_json(self) -> JSONObject:

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from halo_forge._util.caching.cache import file_sha256
 from halo_forge.errors import StoreError
+from halo_forge.legacy.trainings import upgraded_checkpoint
 from halo_forge.models.weights.directories import resolve
 from halo_forge.store import files
 from halo_forge.store.lines import encode_document
@@ -33,7 +34,7 @@ class Checkpoint:
     """A training's state after some steps, with the tokens (``None`` if not counted) and the time of those steps.
 
     Attributes:
-        batch_parts: up to version 1.4, the order of the examples depended on the number of GPUs. A training keeps it.
+        batch_parts: in how many parts a batch is sorted. It decides the order of the examples, so a training keeps it.
     """
 
     directory: Path
@@ -77,20 +78,19 @@ class Checkpoints:
                 done_marker.verify(directory)
             except (StoreError, OSError):  # it is incomplete or damaged
                 continue
-            record = json.loads((directory / _RECORD_FILE).read_bytes())
-            parts = record["job"].pop("processes", record.get("batch_parts", 1))
+            stored = json.loads((directory / _RECORD_FILE).read_bytes())
+            record = upgraded_checkpoint(stored, os.path.abspath(self._job.base), self._identity["base"])
             if self._comparable(record["job"]) == self._comparable(self._identity):
                 steps = tuple(TrainingStep(**step) for step in record["steps"])
-                candidates.append(Checkpoint(directory, steps, record["tokens"], record["seconds"], parts))
+                tokens, seconds = record["tokens"], record["seconds"]
+                candidates.append(Checkpoint(directory, steps, tokens, seconds, record["batch_parts"]))
         return max(candidates, key=lambda checkpoint: len(checkpoint.steps), default=None)
 
     def _comparable(self, job: JSONObject) -> JSONObject:
         """A job's identity with the actual numbers of steps and examples in place of the settings that give them."""
-        if job["base"] == os.path.abspath(self._job.base):  # earlier releases recorded only the path
-            job = job | {"base": self._identity["base"]}
         steps = TrainSettings.from_json(job["settings"]).total_steps(sum(self._admitted))
         settings = job["settings"] | {"steps": steps, "exact_steps": None, "max_length": None}
-        return {"left_out": 0} | job | {"settings": settings}
+        return job | {"settings": settings}
 
     def commit(self, checkpoint: Checkpoint) -> None:
         """Mark a checkpoint that TRL has written as complete, and only then delete the others."""

@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields
 from typing import Any
 
+from halo_forge.legacy.runs import upgraded_limits
 from halo_forge.types import JSONObject, Limits
 
-# Every release stores these settings. Others are stored only if not at their default, so that older runs still match.
+# Other settings are stored only if not at their default, so that a stored run still matches after one is added.
 ALWAYS_RECORDED = ("verifier", "limits", "compile_flags")
-_FORMER_PROCESSES = 64
 CSHARP_COMPILERS = frozenset({"csc", "mcs"})  # a run uses the one that is installed, so either may replace the other
 
 
@@ -69,16 +69,7 @@ def read_record(run: Mapping[str, Any]) -> JSONObject:
     """The judge's settings in a stored run or a result, with defaults filled in for missing settings."""
     record = {name: run.get(name, default) for name, default in DEFAULTS.items()}
     stored_limits = record["limits"] if isinstance(record["limits"], dict) else {}
-    return record | {"limits": DEFAULTS["limits"] | comparable_limits(stored_limits)}
-
-
-def comparable_limits(limits: Mapping[str, Any]) -> JSONObject:
-    """A run's limits, with the current default for processes in place of the former one.
-
-    No option sets that limit, so such a run could never be resumed or compared. The judge's revision shows the change.
-    """
-    has_former_default = limits.get("processes") == _FORMER_PROCESSES
-    return {**limits, "processes": Limits().processes} if has_former_default else dict(limits)
+    return record | {"limits": DEFAULTS["limits"] | upgraded_limits(stored_limits)}
 
 
 def _as_json(config: JudgeConfig) -> JSONObject:

@@ -228,4 +228,4 @@ def test_a_training_of_version_1_1_resumes(old: CommandLine) -> None:
     assert baseline("problem_id", "index", "text", "seed", "outcome") == answers
     assert baseline("judge_revision") == [[JUDGE_REVISION]] * len(answers)  # the same judge as the final test's
     assert [cycle["drawn"]["generated"] for cycle in halo.json("training/summary.json")["cycles"]] == [24, 24]
-    assert "an earlier release" in halo.json("training/summary.json")["greedy_skipped"]
+    assert "was started without it" in halo.json("training/summary.json")["greedy_skipped"]

@@ -316,7 +316,7 @@ def test_samples_of_an_earlier_version_are_judged_again_before_they_are_selected
     files = RunFiles.of(drawn(tmp_path, kept=0, unscored=1))
     renamed = candidate("line-1", 0)
     files.samples.write_bytes(encode_judged(JudgedSample(renamed.sample, renamed.verdict, Times())))
-    replace(ours, runner=replace(ours.runner, rejudges_earlier=True)).draw(1)
+    replace(ours, runner=replace(ours.runner, corrects_problems=True)).draw(1)
     assert len(specs) == 1
 
 
@@ -411,7 +411,7 @@ def test_a_phase_that_refuses_to_be_judged_again_keeps_its_result(
     monkeypatch.setattr(phases.SamplingProcess, "run", Mock(side_effect=StoreError("other prompts")))
     result = drawn(tmp_path, kept=3, unscored=0)
     RunFiles.of(result).run.write_text(json.dumps({"format": FORMAT - 1}))
-    run = replace(runner(PLAN, tmp_path), rejudges_earlier=True)
+    run = replace(runner(PLAN, tmp_path), corrects_problems=True)
     with pytest.raises(StoreError):
         run.sample(Path("m"), "train", Path("ids"), Sampling(1, 0.8), 7, result)
     assert result.exists()
@@ -430,7 +430,7 @@ def test_a_teachers_samples_are_judged_again_as_the_teachers(tmp_path: Path, mon
     specs = executed(monkeypatch, missing=0)
     RunFiles.of(drawn(tmp_path, kept=3, unscored=0)).run.write_text(json.dumps({"format": FORMAT - 1}))
     ours = cycles(replace(PLAN, revision=1, teacher=Teacher("big")), tmp_path)
-    replace(ours, runner=replace(ours.runner, rejudges_earlier=True)).draw(1)
+    replace(ours, runner=replace(ours.runner, corrects_problems=True)).draw(1)
     assert [(spec.model, spec.rejudge) for spec in specs] == [("big", True)]
 
 

@@ -26,7 +26,7 @@ from halo_forge.report.content.numbers import (
 )
 from halo_forge.report.content.tries_text import gain_lines
 from halo_forge.report.terminal.review import review_lines
-from halo_forge.results.caveats.finding import caveats_of, step_limit_advice
+from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.caveats.token_limits import can_finish, has_cut_thinking, higher_limit
 from halo_forge.results.failure_facts import Fact, count_facts
 from halo_forge.results.reading.companion_files import stored_outlines
@@ -34,7 +34,6 @@ from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
 from halo_forge.results.stages import is_greedy
 from halo_forge.results.tries import solved_in_any_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Outcome
-from halo_forge.types.episode import Ending
 from halo_forge.types.project import NO_CHANGE
 
 OUTCOME_MEANINGS = {
@@ -82,7 +81,7 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
     if result.later_tries:
         parts += [Text(), *_tries(result)]
     if result.agent is not None:
-        parts += [Text(), _endings(result.agent, _advice(result, caveats)), *map(Text, effort_lines(result))]
+        parts += [Text(), _endings(result.agent, caveats), *map(Text, effort_lines(result))]
         parts += _facts(result)
     if lines:
         parts += [Text(), *lines]
@@ -226,14 +225,8 @@ def _tries(result: Result) -> Iterator[RenderableType]:
     yield Text(f"--feedback {result.feedback}; numbers that do not mention tries describe the first try", "dim")
 
 
-def _advice(result: Result, caveats: Sequence[Caveat]) -> dict[str, str]:
-    advice = {ending: caveat.advice for caveat in caveats if (ending := ending_of(caveat)) is not None}
-    if Ending.STEP_LIMIT in advice:  # earlier versions stored advice that does not work for their episodes
-        advice[Ending.STEP_LIMIT] = step_limit_advice(result)
-    return advice
-
-
-def _endings(agent: AgentCount, advice: Mapping[str, str]) -> Table:
+def _endings(agent: AgentCount, caveats: Sequence[Caveat]) -> Table:
+    advice = {ending_of(caveat): caveat.advice for caveat in caveats}
     table = plain_table("ending", "episodes", "passed", "", right_aligned=[1, 2])
     for name, count in agent.endings.items():
         meaning = "; ".join(filter(None, (ENDING_MEANINGS.get(name), advice.get(name))))

@@ -40,7 +40,6 @@ _LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with 
 _HIGH_TEMPERATURE = 1.5
 MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time again"
 _NOTABLE_REDRAWN_SHARE = 0.02  # fewer move a score by less than two points
-_ONLY_COMPILED = Caveat("only_compiled", "there are no tests, so answers were only compiled")
 _NEARLY_ALL = 0.7  # of the programs. Some answers print their own examples
 _MANY_EPISODES = 0.2  # as a share of all
 _MAX_LISTED = 3  # a message lists at most this many problems, modules or languages
@@ -90,8 +89,8 @@ def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> It
 def caveats_of(result: Result) -> tuple[Caveat, ...]:
     """The caveats of a loaded result. If its file lists none, they are derived from its other keys."""
     if "caveats" in result.model_fields_set:
-        lacks_note = result.judged_by == "compile" and _ONLY_COMPILED not in result.caveats  # up to version 1.4
-        return (*result.caveats, _ONLY_COMPILED) if lacks_note else result.caveats
+        return result.caveats
+
     tokens = result.tokens
     # A file need not say how a sample ended.
     may_be_cut = tokens.truncated > 0 or not result.run_record.has_sampling_options
@@ -277,7 +276,7 @@ def _several_models(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _no_tests(run: _JudgedRun) -> Iterator[Caveat]:
     if run.result.judged_by == "compile":
-        yield _ONLY_COMPILED
+        yield Caveat("only_compiled", "there are no tests, so answers were only compiled")
     untested = [problem for problem in run.problems if problem.test_style is TestStyle.COMPILE]
     if untested and run.result.judged_by == "mixed":
         ids = _ids([problem.id for problem in untested])
@@ -480,7 +479,7 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     else:  # a Python function cannot call tools
         fix_format = "see in the report how the model writes its commands"
     for ending, how, advice in (
-        (Ending.STEP_LIMIT, "at the step limit", step_limit_advice(run.result)),
+        (Ending.STEP_LIMIT, "at the step limit", _step_limit_advice(run.result)),
         (Ending.CONTEXT_FULL, "with a full context", _context_advice(run)),
         (Ending.FORMAT_ERRORS, "after repeated format errors", fix_format),
         (Ending.TOKEN_LIMIT, "after cut replies", fix_limit),
@@ -520,7 +519,7 @@ def _cost_advice(run: _JudgedRun) -> str:
     return f"a higher cost_limit in the file of --agent-config {effect}"
 
 
-def step_limit_advice(result: Result) -> str:
+def _step_limit_advice(result: Result) -> str:
     """What a higher step limit does for the episodes of `result` that ended at the limit."""
     effect = "continues them, except in a training" if result.can_continue else "needs a new --output"
     return f"a higher --max-steps {effect}"

@@ -50,7 +50,6 @@ _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
     r"|go: no main packages|Error: Main method not found"
 )
-_FORMER_NO_OUTPUT = re.compile(r"got no output|bytes, got 0\b")  # for the first releases, which stored no `stdout`
 _UNKNOWN_FENCE = re.compile(rf"^```({other_name_pattern()})\b", re.IGNORECASE | re.MULTILINE)
 _MAX_REASON_CHARS = 200
 _MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id
@@ -138,7 +137,7 @@ class Symptoms:
             fault = fault_of(problem, replace(sample, form=SampleForm.SOLUTION), verdict)
         if problem.test_style is TestStyle.OUTPUT and verdict.outcome in (Outcome.ACCEPTED, Outcome.WRONG_ANSWER):
             self.finished_programs += 1
-            if _has_printed_nothing(verdict):
+            if verdict.stdout is not None and not verdict.stdout.strip():
                 self.no_output.add(sample)
         if not verdict.passed:
             self._add_failure(problem, sample, verdict, fault)
@@ -221,10 +220,6 @@ class Symptoms:
             self.no_main.add(sample)
         elif is_compile_error and with_answer_language(problem, sample).language is Language.CSHARP:
             self.csharp_errors.add(sample)
-
-
-def _has_printed_nothing(verdict: Verdict) -> bool:
-    return bool(_FORMER_NO_OUTPUT.search(verdict.detail)) if verdict.stdout is None else not verdict.stdout.strip()
 
 
 def _ended_without_calls(episode: Episode) -> bool:

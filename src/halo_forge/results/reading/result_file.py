@@ -22,6 +22,7 @@ from halo_forge._util.readers.decoding import decode
 from halo_forge._util.readers.files import ByteStream, Record, Source, read_records, stem
 from halo_forge._util.readers.json_errors import describe_json_error, trailing_comma
 from halo_forge.errors import json_type, quote
+from halo_forge.legacy.results import upgraded_result
 from halo_forge.problems.own_files.fields import error_message, number_as_text, whole_number
 from halo_forge.problems.samples.formats import ID_KEYS, PATCH_KEY, parse_count
 from halo_forge.results.schema import ProblemCount, Result, TokenCount
@@ -94,7 +95,7 @@ def read_result(data: JSONObject, source: Source) -> Result:
         why = "it is in EvalPlus's format" if _RESULT_KEY in data else f"it has no {quote(_RESULT_KEY)}"
         raise source.invalid(f"not a result: {why}; name a file that benchmark run or score wrote")
     try:
-        result = Result.model_validate({**data, "path": source.name, "name": source.name})
+        result = Result.model_validate({**upgraded_result(data), "path": source.name, "name": source.name})
     except ValidationError as error:
         fault = error_message(error).removesuffix("; add it")
         raise source.invalid(f"{fault}; correct it, or run its command again") from None

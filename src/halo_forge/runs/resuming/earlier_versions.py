@@ -16,6 +16,7 @@ from pathlib import Path
 
 from halo_forge._util.caching.cache import file_sha256
 from halo_forge.errors import UserError
+from halo_forge.legacy.runs import FIRST_FORMAT
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.cases.habits import apps_readings, with_apps_readings
@@ -31,7 +32,6 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.naming import hint_for
 from halo_forge.store import RunFiles
 from halo_forge.store.lines import decode_judged, intact_lines
-from halo_forge.store.migrations import FIRST_FORMAT
 from halo_forge.store.record import ProblemsRecord, RunRecord
 from halo_forge.store.resume import peek
 from halo_forge.types import Language, Problem, TestStyle

@@ -15,9 +15,12 @@ from pathlib import Path
 
 from halo_forge._util.caching.cache import cache_path
 from halo_forge.errors import ToolchainError, quote, quote_path
+from halo_forge.legacy.tasks import upgraded_commit_origin
 from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.types import Problem
 from halo_forge.types.project import Tree
+
+_ANY_ECOSYSTEMS = "*"  # the key of a setup for the tasks that have none under their own key
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,21 +42,18 @@ class CommitOrigin:
         node_project: the directory that has the ``node_modules``; empty for the repository.
         own_names: for each package manager, the names of the repository's own packages.
         setups: by `setup_key`, a command that compiles dependencies into ``$PREBUILT``, and the files that it reads.
-        setup, setup_files: the command and files as version 1.0 stored them, once for all tasks. Used as a fallback.
     """
 
     python: str | None = None
     folders: list[str] = field(default_factory=list)
     installed: dict[str, list[str]] = field(default_factory=dict)
     own_names: dict[str, list[str]] = field(default_factory=dict)
-    setup: str = ""
-    setup_files: dict[str, str] = field(default_factory=dict)
     setups: dict[str, tuple[str, dict[str, str]]] = field(default_factory=dict)
     node_project: str = ""
 
     def setup_for(self, ecosystems: Iterable[str]) -> tuple[str, dict[str, str]]:
         """The command and the files that compile the dependencies of a task with these package managers."""
-        return self.setups.get(setup_key(ecosystems), (self.setup, self.setup_files))
+        return self.setups.get(setup_key(ecosystems), self.setups.get(_ANY_ECOSYSTEMS, ("", {})))
 
 
 def setup_key(ecosystems: Iterable[str]) -> str:
@@ -115,7 +115,7 @@ def origin_of(tree: Tree) -> Origin | None:
 
 def commit_origin(key: str) -> CommitOrigin | None:
     """The origin that `remember_commits` stored; ``None`` if there is none."""
-    return _load(("commits", key), CommitOrigin)
+    return _load(("commits", key), lambda **stored: CommitOrigin(**upgraded_commit_origin(stored, _ANY_ECOSYSTEMS)))
 
 
 def environment_of(problems: Iterable[Problem]) -> str | None:

@@ -82,7 +82,15 @@ from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.outputs import raft_outputs
 from halo_forge.training.raft.page import write_raft_page
 from halo_forge.training.raft.phases import PhaseRunner, SamplingProcess, Trainer, check_installed, missing_packages
-from halo_forge.training.raft.plan import FOR_OTHER_LANGUAGE, RULES_REVISION, Plan, RunPaths, Sampling, TestSet
+from halo_forge.training.raft.plan import (
+    FOR_OTHER_LANGUAGE,
+    RULES_REVISION,
+    Plan,
+    Procedure,
+    RunPaths,
+    Sampling,
+    TestSet,
+)
 from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight
 from halo_forge.training.raft.resume import StoredDefaults, check_resumable, claim, close_session, stored_defaults
 from halo_forge.training.raft.work import gpu_engine
@@ -116,6 +124,10 @@ class _Problems:
     downloads: Sequence[Download] = ()
     revision: int = RULES_REVISION
     derived: defaults.Defaults = field(default_factory=dict)
+
+    @property
+    def procedure(self) -> Procedure:
+        return Procedure.of(self.revision)
 
 
 def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Event) -> TrainingResult:
@@ -285,9 +297,9 @@ def _fit_to_run(
 
 
 def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], listener: Listener) -> _Problems:
-    """The problems without those that would be both learned and tested. An earlier release's run keeps its split."""
+    """The problems without those that would be both learned and tested."""
     parts = problems.parts
-    if problems.revision == RULES_REVISION:
+    if problems.procedure.holds_out_duplicates:
         parts = without_duplicates(parts, listener, is_one_set=problems.train_prompts is None)
         parts = replace(parts, test=not_learned(parts.test, learned, f"--prompts {spec.prompts}", listener))
     if 0 < len(parts.test) < FEW_TEST_PROBLEMS:
@@ -311,7 +323,7 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
     if spec.is_agent:
         reject_leaked_answers(problems.parts, (other.problems for other in problems.others.values()))
     elif isinstance(spec, FullSpec) and str(spec.prompts) == "demo":
-        is_split_as_usual = spec.train_prompts is None and problems.revision == RULES_REVISION
+        is_split_as_usual = spec.train_prompts is None and problems.procedure.has_demo_sizes
         of_set = defaults.DEMO if is_split_as_usual else {}
     update = {name: value for name, value in of_set.items() if name not in spec.model_fields_set}
 
@@ -349,7 +361,7 @@ def _run_cycles(
         paths,
         cancel,
         without_events(listener, Planned),
-        rejudges_earlier=paths.corrected.exists(),
+        corrects_problems=paths.corrected.exists(),
         base_name=source.name,
         allow_in_process=spec.allow_in_process,
         as_gguf=partial(as_gguf, source, tools, paths.gguf_folder) if sampling.offers_tools else None,
@@ -450,7 +462,8 @@ def _output(spec: _Spec, model_name: str) -> Path:
 def _plan(spec: _Spec, base: Path, problems: _Problems) -> Plan:
     parts = problems.parts
     control = spec.control if isinstance(spec, FullSpec) else None
-    solved_samples = samples_to_show_solved(spec.train_samples) if problems.revision == RULES_REVISION else 1
+    needs_several = problems.procedure.solved_needs_several_samples
+    solved_samples = samples_to_show_solved(spec.train_samples) if needs_several else 1
     also_test: dict[str, TestSet] = {}  # by key, because p.jsonl and ./p.jsonl are one test
     for name, other in problems.others.items():
         key = safe_name(other.name, problems_hash(other.problems)[:8])

@@ -39,8 +39,8 @@ def why_not_greedy(plan: Plan, paths: RunPaths) -> str | None:
     if plan.greedy_test is False:
         return "of --no-greedy-test"
 
-    if plan.is_of_earlier_release:
-        reason = "an earlier release started this run"
+    if not plan.procedure.adds_greedy_test:
+        reason = "this run was started without it"
     elif plan.settings.is_agent:
         reason = "an agent's episodes are costly"
     elif _has_thought(paths.base_results(plan)):

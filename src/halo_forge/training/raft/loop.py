@@ -150,7 +150,7 @@ class Cycles:
         return self.failing(changed) if changed else ()
 
     def _looks_up_tests(self, candidate: TrainingCandidate) -> bool:
-        if self.plan.is_of_earlier_release:
+        if not self.plan.procedure.rejects_copied_tests:
             return False
         return copies_shown_tests(self._problem(candidate), candidate.sample)
 
@@ -184,7 +184,7 @@ class Cycles:
     def draw(self, number: int) -> None:
         """Draw and judge the samples of a cycle. Until some can be kept, a result that lacks verdicts is resumed."""
         plan, runner = self.plan, self.runner
-        if not runner.rejudges_earlier and self._has_enough(number):  # an earlier version may have stored other ids
+        if not runner.corrects_problems and self._has_enough(number):  # corrected problems may have other ids
             return
 
         title = f"cycle {number} of {plan.cycles}: drawing samples"
@@ -432,7 +432,7 @@ def run(cycles: Cycles, resume_count: int) -> JSONObject:
         cycles.draw(1)
     if plan.test:
         _evaluate(cycles, "baseline: the test problems", plan.base, "test", paths.baseline)
-    if plan.dev and not plan.is_of_earlier_release:
+    if plan.dev and plan.procedure.scores_base_on_dev:
         _evaluate(cycles, "baseline: the dev problems", plan.base, "dev", paths.base_dev)
     if plan.teacher is None:
         cycles.draw(1)  # without a baseline, these samples show whether the model thinks, and so how it is tested

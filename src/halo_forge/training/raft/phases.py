@@ -300,7 +300,7 @@ class PhaseRunner:
     """Runs the sampling phases of a plan.
 
     Attributes:
-        rejudges_earlier: whether samples that an earlier halo-forge version stored are judged again.
+        corrects_problems: whether the problems are now read differently, so that stored samples are judged again.
         as_gguf: a context manager that converts a model to a temporary GGUF file. Set only if the agent calls tools.
         base_name: the name to record for the base model, whose directory name may be a hash.
         allow_in_process: whether a pass in the answer's process is enough for a sample to be learned.
@@ -310,7 +310,7 @@ class PhaseRunner:
     paths: RunPaths
     cancel: threading.Event
     listener: Listener
-    rejudges_earlier: bool = False
+    corrects_problems: bool = False
     as_gguf: Callable[[Path], AbstractContextManager[Path]] | None = None
     base_name: str | None = None
     allow_in_process: bool = False
@@ -403,7 +403,7 @@ class PhaseRunner:
         return is_complete(output) and _has_current_ids(output) and not self._needs_rejudging(output)
 
     def _needs_rejudging(self, output: Path) -> bool:
-        return self.rejudges_earlier and stored_record(RunFiles.of(output)).has_other_format
+        return self.corrects_problems and stored_record(RunFiles.of(output)).has_other_format
 
     def _execute(
         self,
@@ -421,7 +421,7 @@ class PhaseRunner:
         if rejudge:  # otherwise the phase would look complete if it is interrupted
             files.atomic_write(phase_record(output), [encode_line({"samples": 0, "outdated": True})])
         settings["agent"] = self.plan.settings.is_agent  # otherwise a phase would infer it from its own problems
-        settings["whole_completions"] = self.plan.is_of_earlier_release  # its baseline had them
+        settings["whole_completions"] = self.plan.procedure.whole_completions
         spec_class = TrainingRunSpec if for_training and not self.allow_in_process else PhaseSpec
         stored_style = started_run(RunFiles.of(output)).model.prompt_style  # a started run keeps it
         if self.plan.settings.max_tries > 1 and not for_training and stored_style != PromptStyle.COMPLETION:
@@ -492,7 +492,7 @@ def is_complete(result: Path, *, allow_unjudged: bool = False, allow_lost: bool 
     """Whether a phase has a readable result, and every sample is still stored, and is judged or left out for good."""
     try:
         data = json.loads(result.read_bytes())
-        record = next(intact_lines(phase_record(result), decode_line), {})  # earlier releases wrote none
+        record = next(intact_lines(phase_record(result), decode_line), {})  # a phase may have none
         tries = [data, *data.get("later_tries", {}).values()]
         missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
         is_judged = allow_unjudged or ("outdated" not in record and unscored <= record.get("unscored", 0))
@@ -512,7 +512,7 @@ def _has_all_samples(run: RunFiles, result: JSONObject, record: JSONObject) -> b
     if "verdict_digests" in result and not has_its_verdicts(Result.model_validate(result | {"path": str(run.result)})):
         return False
 
-    # No digest covers the later rounds, or a phase of version 1.2 or earlier.
+    # No digest covers the later rounds, and a result may have no digests.
     counts = {run.samples: record.get("samples") or result.get("samples", {}).get("total", 0)}
     for number, later in result.get("later_tries", {}).items():
         counts[run.of_try(Feedback.ERRORS, int(number)).samples] = later["samples"]

@@ -6,6 +6,7 @@ import json
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
+from halo_forge.legacy.trainings import PROCEDURE_CHANGES
 from halo_forge.runs.spec import RunSettings
 from halo_forge.store import RunFiles
 from halo_forge.training.enums import Control
@@ -18,7 +19,7 @@ from halo_forge.types.problem import is_greedy
 
 PLAN = "plan.json"
 SPLITS = ("train", "dev", "test")
-RULES_REVISION = 2  # up to version 1.1, a plan stored none
+RULES_REVISION = 2
 ONE_TRY: JSONObject = {"tries": None}  # for the dev problems and the further tests, even if the plan allows more
 # The defaults of the settings that users choose for one language.
 FOR_OTHER_LANGUAGE: JSONObject = {"verifier": "auto", "compile_flags": None, "system_prompt": None, "stop": ()}
@@ -53,6 +54,25 @@ class TestSet:
     @property
     def overrides(self) -> JSONObject:
         return ONE_TRY if self.same_language else ONE_TRY | FOR_OTHER_LANGUAGE
+
+
+@dataclass(frozen=True, slots=True)
+class Procedure:
+    """The rules that depend on `Plan.revision`. The defaults are those of a new run."""
+
+    holds_out_duplicates: bool = True  # no problem is both learned and tested
+    has_demo_sizes: bool = True  # see `defaults.DEMO`
+    draws_in_rounds: bool = True
+    solved_needs_several_samples: bool = True  # see `samples_to_show_solved`
+    rejects_copied_tests: bool = True  # an answer that looks up the shown tests is not learned
+    scores_base_on_dev: bool = True
+    adds_greedy_test: bool = True
+    whole_completions: bool = False  # the setting of that name, for every phase
+    compares_steps: bool = True  # whether another `TrainSettings.steps` means another training
+
+    @classmethod
+    def of(cls, revision: int) -> Procedure:
+        return cls(**PROCEDURE_CHANGES.get(revision, {}))
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,12 +132,12 @@ class Plan:
     reading_hashes: frozenset[str] = frozenset()
 
     @property
-    def is_of_earlier_release(self) -> bool:
-        return self.revision < RULES_REVISION
+    def procedure(self) -> Procedure:
+        return Procedure.of(self.revision)
 
     @property
     def draws_in_rounds(self) -> bool:
-        return not self.is_of_earlier_release and self.settings.max_tries == 1  # later tries wait for all first ones
+        return self.procedure.draws_in_rounds and self.settings.max_tries == 1  # later tries wait for all first ones
 
     def identity(self) -> JSONObject:
         """The plan as JSON, without the further tests, which may be added at any time."""

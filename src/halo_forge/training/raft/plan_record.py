@@ -1,4 +1,4 @@
-"""`PlanRecord`: a training's plan as ``plan.json`` has it. The plan of an earlier release is converted when it is read.
+"""`PlanRecord`: a training's plan as ``plan.json`` has it. `halo_forge.legacy.trainings` gives it today's shape.
 
 `halo_forge.training.raft.resume` decides what may change.
 """
@@ -11,20 +11,19 @@ from collections.abc import Container
 from dataclasses import dataclass, field, replace
 
 from halo_forge.errors import StoreError
+from halo_forge.legacy.trainings import FIRST_RULES_REVISION, upgraded_plan
 from halo_forge.models.registry import without_device_options
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import stored_record
 from halo_forge.store.sections import Section
-from halo_forge.training.enums import References
-from halo_forge.training.raft.plan import RunPaths
+from halo_forge.training.raft.plan import Procedure, RunPaths
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
-_FIRST_RULES_REVISION = 1
 _HARDWARE_SETTINGS = ("workers", "cluster", "sandbox", "hardware_metrics", "gpus")
-_NOT_COMPARED = ("model", "limit", "processes", "defaults", "has_former_ids")
+_NOT_COMPARED = ("model", "limit", "processes", "defaults", "may_have_other_ids")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,13 +51,13 @@ class PlanRecord(Section):
     dev: tuple[str, ...] = ()
     test: tuple[str, ...] = ()
     hashes: tuple[str, ...] = ()
-    revision: int = _FIRST_RULES_REVISION
+    revision: int = FIRST_RULES_REVISION
     settings: GivenSettings = field(default_factory=GivenSettings)
     teacher: GivenSettings = field(default_factory=GivenSettings)
     defaults: JSONObject = field(default_factory=dict)
 
-    base_content: dict[str, str] | None = None  # a run up to version 1.2 has recorded only the path
-    has_former_ids: bool = False  # whether its release spelled some ids differently
+    base_content: dict[str, str] | None = None  # None if only the path was recorded
+    may_have_other_ids: bool = False  # whether the same problems may have had other ids when it was stored
 
     @property
     def splits(self) -> tuple[tuple[str, ...], ...]:
@@ -68,17 +67,16 @@ class PlanRecord(Section):
         """The settings that affect the outcome, by their names in messages.
 
         The micro-batch size does not, so it may be lowered if memory runs out. Neither do the machines and workers that
-        judge, hardware measurement, or how the model and the limit were typed if they mean the same.
-        `TrainSettings.steps` is left out for earlier releases, which stored another value for the same options.
+        judge, hardware measurement, a teacher's prices, or another spelling of the same model or limit.
         """
         plan = _without(self.to_json(), (*_NOT_COMPARED, "settings"))
         plan["continue"] = plan.pop("go_on", False)
         plan["base"] = os.path.realpath(self.base)
         plan["rules"] = _without(plan["rules"], ("solved_samples",))  # it follows from the other settings
-        ignored = ("micro_batch", "steps") if self.revision == _FIRST_RULES_REVISION else ("micro_batch",)
+        ignored = ("micro_batch",) if Procedure.of(self.revision).compares_steps else ("micro_batch", "steps")
         plan["training"] = _without(plan["training"], ignored)
         if self.teacher:
-            plan["teacher"] = _without(self.teacher.without_hardware(), PRICE_SETTINGS)  # 1.5 has stored them
+            plan["teacher"] = _without(self.teacher.without_hardware(), PRICE_SETTINGS)
 
         settings = {"prompt_revision": self.settings.prompt_revision, "tries": 1} | self.settings.without_hardware()
         return _without(plan | settings, without)
@@ -94,37 +92,21 @@ def read_plan(paths: RunPaths) -> PlanRecord | None:
     except ValueError:
         raise StoreError(f"{paths.plan} is damaged; choose another --output") from None
 
-    stored = {"revision": _FIRST_RULES_REVISION, "stop_after_code": False} | _with_named_settings(stored)
-    stored["rules"] = {"references": References.NONE} | stored.get("rules", {})
-    return PlanRecord.of(_with_former_limit(stored, paths))
+    return PlanRecord.of(upgraded_plan(stored, _kept_limit(paths), _parse_settings))
 
 
-def _with_former_limit(stored: JSONObject, paths: RunPaths) -> JSONObject:
-    """Up to version 1.2, only the phases show a default token limit."""
+def _kept_limit(paths: RunPaths) -> int | None:
+    """The default token limit with which the phases were started, if today's default is another one."""
     phases = (stored_record(RunFiles.of(result)) for result in (paths.baseline, paths.base_dev, paths.cycle(1).samples))
     first = next((phase for phase in phases if phase.max_tokens_origin is not None), None)
     if first is None or first.max_tokens_origin != "former_default" or first.sampling.think_budget is not None:
-        return stored
-    limit = {"max_tokens": first.sampling.max_tokens}
-    return stored | {part: limit | stored[part] for part in ("settings", "teacher") if stored.get(part)}
+        return None
+    return first.sampling.max_tokens
 
 
-def _with_named_settings(stored: JSONObject) -> JSONObject:
-    """Convert the plan of an early version, which has its settings as command-line arguments under ``common``."""
-    if "common" not in stored:
-        return stored
-    settings: JSONObject = {"engine_option": []}
-    arguments = iter(stored["common"])
-    for argument in arguments:
-        if argument == "--unsafe":
-            settings["unsafe"] = True
-        elif argument == "--engine-option":
-            settings["engine_option"].append(next(arguments, ""))
-        elif argument not in ("--hardware-metrics", "--no-hardware-metrics"):  # these have no value, and no effect
-            settings[argument.removeprefix("--").replace("-", "_")] = next(arguments, "")
-
-    given = json.loads(json.dumps(RunSettings(**settings).given()))
-    return {**_without(stored, ("common",)), "settings": given, "has_former_ids": True}
+def _parse_settings(options: JSONObject) -> JSONObject:
+    given: JSONObject = json.loads(json.dumps(RunSettings(**options).given()))
+    return given
 
 
 def _without(settings: JSONObject, names: Container[str]) -> JSONObject:

@@ -139,7 +139,7 @@ def preview(
 ) -> DryRun:
     """The plan of all phases. Stored samples are ignored with ``--fresh``, or if their model is untrained."""
     plan, paths, parts, fresh = setup.plan, setup.paths, setup.parts, setup.spec.fresh
-    is_new = fresh or not (plan.is_of_earlier_release or any(map(Path.exists, paths.base_results(plan))))
+    is_new = fresh or (plan.procedure.adds_greedy_test and not any(map(Path.exists, paths.base_results(plan))))
     if is_new and plan.greedy_test is None and not plan.settings.is_agent:  # no baseline shows yet whether it thinks
         plan = replace(plan, greedy_test=not thinks)
     if (unpaid := setup.unpaid_teacher) is not None:
@@ -179,7 +179,7 @@ def preview(
         train_settings = shared | {"samples": plan.drawn.samples}
         test_settings = shared | {"samples": plan.tested.samples}
         yield phase("baseline", paths.baseline, parts.test, student, **test_settings)
-        if not plan.is_of_earlier_release:
+        if plan.procedure.scores_base_on_dev:
             yield phase("baseline: dev", paths.base_dev, parts.dev, student, **test_settings | ONE_TRY)
         for number, cycle in enumerate(cycles, start=1):
             if number == 1 and plan.teacher is not None:

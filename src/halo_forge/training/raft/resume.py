@@ -164,7 +164,7 @@ def _has_corrected_problems(paths: RunPaths, stored: PlanRecord, requested: Plan
     """Whether an earlier version started the run, and the same problems are now read differently."""
     if stored.hashes == requested.hashes:
         return False
-    if stored.has_former_ids:
+    if stored.may_have_other_ids:
         return list(map(len, stored.splits)) == list(map(len, requested.splits))
 
     first_phases = (paths.baseline, paths.cycle(1).samples, paths.cycle(1).dev)  # each may have refused an edited file

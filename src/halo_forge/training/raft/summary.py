@@ -21,6 +21,7 @@ from halo_forge.comparison.build import paired
 from halo_forge.comparison.checks import common_problems, setting_differences
 from halo_forge.comparison.feedback_gain import feedback_gains
 from halo_forge.comparison.types import Direction
+from halo_forge.legacy.results import upgraded_result
 from halo_forge.metrics import mean_pass_at_k, mean_rate
 from halo_forge.results import load_results
 from halo_forge.results.caveats.finding import caveats_of
@@ -90,7 +91,7 @@ def _count_samples(result: Path, is_counted: Callable[[JudgedSample], bool], sam
 
 
 def _read(path: Path) -> Result:
-    return Result.model_validate(json.loads(path.read_bytes()))
+    return Result.model_validate(upgraded_result(json.loads(path.read_bytes())))
 
 
 def _passed_and_compiled(result: Result) -> tuple[Counts, Counts]:
