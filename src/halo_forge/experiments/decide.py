@@ -58,9 +58,9 @@ from halo_forge.runs.estimates.precision import half_width, least_precise, small
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.from_model.agent import agent_solver
 from halo_forge.runs.from_model.opening_notes import announce_shared_keys
-from halo_forge.runs.resuming.resume import stored_default_limit, stored_gap_limit, stored_prompt_revision
+from halo_forge.runs.resuming.earlier_settings import name_for_files, stored_default_limit
+from halo_forge.runs.resuming.resume import stored_gap_limit, stored_prompt_revision
 from halo_forge.runs.session import costs
-from halo_forge.runs.session.former_names import name_for_files
 from halo_forge.runs.session.inputs import choose_problems, download_model, id_file, preview_problems
 from halo_forge.runs.session.judging import adapt_to_verifier
 from halo_forge.runs.session.outputs import page_output, path_of, run_outputs, safe_name, write_file

@@ -14,7 +14,7 @@ class StageSpec(RunSpec, frozen=True):
     policy: ClassVar[RunPolicy] = RunPolicy(
         is_own_command=False,
         follows_server_context=False,  # earlier stages have used the answers
-        keeps_former_limit=False,  # a decision chooses one limit for both of its models
+        keeps_stored_limit=False,  # a decision chooses one limit for both of its models
         retries_unrequested=True,  # later stages request the other samples
         doubts_other_address=True,  # a decision finds stored samples by the model's name
     )

@@ -54,7 +54,7 @@ class ProblemSet:
         revision: the commit of the hub's data set `source`; ``None`` for other sets.
         caveats: what may make the score of these problems misleading; shown with the score.
         findings: the irregularities found in the file; `caveats` are recomputed from them when problems are left out.
-        earlier_ids: maps the id that earlier versions gave a problem, such as ``line-3``, to the id in its record.
+        ids_by_position: maps a second id of a problem, such as ``line-3``, to the id in its record.
         order: the id of each record of the file, or ``None`` if it was skipped; empty if nothing was left out.
         is_read_whole: false if records of a large file were not read, so that `left_out` lacks their ids.
         dates: the day of each problem's contest, by id.
@@ -62,9 +62,9 @@ class ProblemSet:
         reading: how a user's file was read; ``None`` for a set with a name of its own.
         has_ambiguous_ids: whether a record that was not chosen has a problem's id, so that the id alone may mean it.
         edits: what the user has changed in each task, by id; see `halo_forge.problems.task_edits`.
-        unedited: if there is a file of edits, the former hash of each chosen problem, in order. Dropped ones count.
+        unedited: if there is a file of edits, each chosen problem's hash without them, in order. Dropped ones count.
         unread_keys: every key of the converted records that was not read.
-        former_name: what earlier releases called the set. Other sets may have had that name too.
+        short_name: a loader's name without its folders, which a stored run may have. Other sets may share it.
     """
 
     name: str
@@ -77,7 +77,7 @@ class ProblemSet:
     revision: str | None = None
     caveats: tuple[Caveat, ...] = ()
     findings: tuple[FileFinding, ...] = ()
-    earlier_ids: Mapping[str, str] = field(default_factory=dict)
+    ids_by_position: Mapping[str, str] = field(default_factory=dict)
     order: tuple[str | None, ...] = ()
     is_read_whole: bool = True
     dates: Mapping[str, date] = field(default_factory=dict)
@@ -87,7 +87,7 @@ class ProblemSet:
     edits: Mapping[str, list[str]] = field(default_factory=dict)
     unedited: Mapping[str, str] = field(default_factory=dict)
     unread_keys: tuple[str, ...] = ()
-    former_name: str | None = None
+    short_name: str | None = None
 
     @property
     def hash(self) -> str:
@@ -143,7 +143,7 @@ class ProblemSet:
 
         Raises `ProblemFileError` if an id is unknown or ambiguous, or if `ids` is empty.
         """
-        id_index = IdIndex((problem.id for problem in self.problems), self.earlier_ids)
+        id_index = IdIndex((problem.id for problem in self.problems), self.ids_by_position)
         matches_by_id = {name: id_index.matches(name) for name in ids}
         if unknown := sorted(name for name, matches in matches_by_id.items() if not matches):
             suggestion = closest(unknown[0], (problem.id for problem in self.problems))
@@ -278,7 +278,7 @@ class _SetBuilder:
         self.problems: dict[int, Problem] = {}  # by position
         self.chosen: set[int] = set()  # positions
         self.untested: set[str] = set()  # ids of the records that have no tests
-        self.earlier_ids: dict[str, str] = {}
+        self.ids_by_position: dict[str, str] = {}
         self.is_read_whole = True
         self.places: dict[str, str] = {}  # maps each id to its location in the file, for error messages
         self._source = replace(source, error=UnreadableRows)
@@ -354,8 +354,8 @@ class _SetBuilder:
         if (day := self._selector.contest_day(record)) is not None:
             self._dates[problem.id] = day
         has_id_from_other_key = "id" not in record.data and problem.id != positional_id(record)  # as "task_id"
-        if self._mixes_formats and has_id_from_other_key:  # earlier versions named it by its position
-            self.earlier_ids[positional_id(record)] = problem.id
+        if self._mixes_formats and has_id_from_other_key:  # stored samples may name it by its position
+            self.ids_by_position[positional_id(record)] = problem.id
 
     def problem_set(self, name: str, origin: str, limits: Limits) -> ProblemSet:
         from halo_forge.problems.cases.habits import with_habits_of_file  # imports pydantic, which --help does not need
@@ -386,7 +386,7 @@ class _SetBuilder:
             limits=limits,
             caveats=caveats_of(findings, problems),
             findings=findings,
-            earlier_ids=self.earlier_ids,
+            ids_by_position=self.ids_by_position,
             order=() if self.records == len(problems) else tuple(order),
             is_read_whole=self.is_read_whole,
             dates=self._dates,

@@ -28,10 +28,10 @@ def is_positional(name: str) -> bool:
 class IdIndex:
     """An index that finds the ids of a problem set by any accepted spelling."""
 
-    def __init__(self, ids: Iterable[str], earlier: Mapping[str, str]) -> None:
-        """Index `ids`. `earlier` maps ids of earlier versions to current ones (`ProblemSet.earlier_ids`)."""
+    def __init__(self, ids: Iterable[str], by_position: Mapping[str, str]) -> None:
+        """Index `ids`. `by_position` has further ids for some of them (`ProblemSet.ids_by_position`)."""
         self._ids = frozenset(ids)
-        self._renamed_ids = earlier
+        self._ids_by_position = by_position
         self._ids_by_spelling: dict[str, list[str]] = {}
         for problem_id in sorted(self._ids):
             for spelling in _spellings(problem_id):
@@ -39,7 +39,7 @@ class IdIndex:
 
     def matches(self, name: str) -> list[str]:
         """The ids that `name` may stand for."""
-        exact = name if name in self._ids else self._renamed_ids.get(name)
+        exact = name if name in self._ids else self._ids_by_position.get(name)
         return [str(exact)] if exact in self._ids else self._ids_by_spelling.get(_normalized(name), [])
 
 

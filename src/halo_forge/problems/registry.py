@@ -172,12 +172,12 @@ def _load(name_or_path: str, selection: Selection) -> ProblemSet:
 def _run_loader(name: str, selection: Selection) -> ProblemSet:
     """Like a built-in set, a loader ignores ``--key``, which may be meant for the samples or for another set."""
     file = without_function(name)
-    former_title = set_name(Path(file).stem + name.removeprefix(file))
-    title = "-".join([*map(set_name, folders_in_name(file)), former_title])
+    short_name = set_name(Path(file).stem + name.removeprefix(file))
+    title = "-".join([*map(set_name, folders_in_name(file)), short_name])
     with open_loader(name) as (records, source):
         first = next(records)
         problems = build_set(title, name, itertools.chain([first], records), exact.FORMAT, source, selection)
-    return replace(problems, reading=_reading(first.data, exact.FORMAT, NO_KEYS), former_name=former_title)
+    return replace(problems, reading=_reading(first.data, exact.FORMAT, NO_KEYS), short_name=short_name)
 
 
 def load_rows(given: Sequence[Mapping[str, Any]], selection: Selection = ALL) -> ProblemSet:

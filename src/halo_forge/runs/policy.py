@@ -19,7 +19,7 @@ class RunPolicy:
         changes_stored_answers: whether a higher limit may still finish stored answers and episodes.
         follows_server_context: whether a server's longer context finishes the answers that a shorter one has cut.
         fits_context_to_tasks: whether tasks in repositories give an agent a longer context.
-        keeps_former_limit: whether a run of an earlier version keeps that version's default token limit.
+        keeps_stored_limit: whether a resumed run keeps the default token limit with which it was started.
         retries_unrequested: whether ``--retry-refused`` also reopens stored samples that are not requested now.
         doubts_other_address: whether stored samples from another server need evidence that the model is the same.
         merges_adapters: whether an adapter is merged even if its base is stored in 4 bits.
@@ -32,7 +32,7 @@ class RunPolicy:
     changes_stored_answers: bool = True
     follows_server_context: bool = True
     fits_context_to_tasks: bool = True
-    keeps_former_limit: bool = True
+    keeps_stored_limit: bool = True
     retries_unrequested: bool = False
     doubts_other_address: bool = False
     merges_adapters: bool = False

@@ -137,7 +137,7 @@ def test_a_sample_is_never_matched_by_the_number_of_a_line(tmp_path: Path) -> No
     named = load_problems(write(tmp_path / "p.jsonl", {"task_id": 2, "prompt": "a"}, {"task_id": 1, "prompt": "b"}))
     samples = write(tmp_path / "s.jsonl", {"task_id": 2, "solution": "x"}, {"task_id": "line-2", "solution": "y"})
     assert [one.problem_id for one in read_samples(samples, named)] == ["2", "1"]
-    assert named.earlier_ids == {"line-1": "2", "line-2": "1"}
+    assert named.ids_by_position == {"line-1": "2", "line-2": "1"}
     unnamed = load_problems(write(tmp_path / "q.jsonl", {"prompt": "a"}, {"prompt": "b"}))
     with pytest.raises(SampleFileError, match="no problem '2'; its problems are named by their place"):
         list(read_samples(samples, unnamed))

@@ -33,7 +33,7 @@ def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[
         with open_file(path, source):  # fails on a directory, with an error that suggests a file
             return
     languages = {problem.id: problem.language for problem in problem_set.problems}
-    ids = IdIndex(languages, problem_set.earlier_ids)
+    ids = IdIndex(languages, problem_set.ids_by_position)
     for program in programs:
         program_source = Source(str(program), SampleFileError)
         with open_file(str(program), program_source) as stream:

@@ -358,7 +358,7 @@ class ProblemIds:
         self._options = options
         self._set = problem_set
         ids = {problem.id for problem in problem_set.problems} | problem_set.left_out
-        self._spellings = IdIndex(ids, problem_set.earlier_ids)
+        self._spellings = IdIndex(ids, problem_set.ids_by_position)
 
     def find(self, answer: GivenSample) -> str:
         """The id of the problem that an answer names. An unknown name is kept if the set was only partly read."""

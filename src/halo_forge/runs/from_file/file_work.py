@@ -14,7 +14,7 @@ from pathlib import Path
 
 from halo_forge._util.readers.files import stem
 from halo_forge.answers.opened_thinking import Opening, with_marked_thinking
-from halo_forge.errors import SampleFileError, StoreError, first_few, pluralise, quote
+from halo_forge.errors import SampleFileError, first_few, pluralise, quote
 from halo_forge.problems.base import ProblemSet, inferred_languages
 from halo_forge.problems.own_files.keys import Keys
 from halo_forge.problems.samples import RawSample, SampleOptions, count_samples, raw_samples, read_samples
@@ -22,6 +22,7 @@ from halo_forge.problems.task_edits import EDITS_FILE, Action
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids
 from halo_forge.runs.from_file.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.from_file.sample_origin import origin_of
+from halo_forge.runs.resuming.earlier_settings import file_for_samples
 from halo_forge.runs.resuming.identity import stored_settings
 from halo_forge.runs.resuming.resume import Resumption
 from halo_forge.runs.resuming.reuse import reworded_problems
@@ -41,12 +42,6 @@ from halo_forge.types.events import Listener, Note
 from halo_forge.types.plan import EnginePlan, RunPlan
 
 
-def _is_run_of(result: Path, samples_name: str) -> bool:
-    with contextlib.suppress(StoreError):
-        return started_run(RunFiles.of(result)).samples_file.name == samples_name
-    return False
-
-
 def _skipped_caveats(skipped: Counter[str]) -> Iterator[Caveat]:
     if skipped:
         ids = first_few(list(map(quote, skipped)), 3)
@@ -64,9 +59,7 @@ class FromFile:
         self._path = given_path.rstrip("/") or given_path  # a folder may be typed with a slash at its end
         self._name = Path(os.path.abspath(given_path)).name  # "." has a name too
         self.origin = origin_of(self._path)
-        self.output = chosen.result_file(spec.output, stem(self._path))
-        if not _is_run_of(self.output, self._name):  # earlier releases left the name of "." out of the result's
-            self.output = chosen.result_file(spec.output, stem(self._name))
+        self.output = file_for_samples(self._path, self._name, lambda path: chosen.result_file(spec.output, stem(path)))
         self._files = RunFiles.of(self.output)
         stored = RunRecord() if spec.fresh else started_run(self._files)
         self._stored_file = stored.samples_file

@@ -21,10 +21,10 @@ from halo_forge.runs.from_model.overlay import refuse_hidden_tests
 from halo_forge.runs.from_model.solvers import choose_solver
 from halo_forge.runs.resuming import identity
 from halo_forge.runs.resuming.digests import prompt_digest
+from halo_forge.runs.resuming.earlier_settings import stored_default_limit
 from halo_forge.runs.resuming.episode_limits import RaisedLimits
 from halo_forge.runs.resuming.resume import (
     Resumption,
-    stored_default_limit,
     stored_gap_limit,
     stored_prompt_revision,
 )
@@ -52,7 +52,7 @@ class ModelRequest:
     Attributes:
         own_name: the model's name, apart from ``--model-name``. A server tells it only when it is opened.
         chooses_gap_limit: whether the token limit is the default of fill-in-the-middle, which depends on the problems.
-        keeps_former_limit: whether it is the default of the earlier release that started the run.
+        keeps_stored_limit: whether it is the stored run's default, which differs from today's.
         listed_prices: those of the model, which are known once it is open.
     """
 
@@ -63,7 +63,7 @@ class ModelRequest:
     sampling: SamplingSettings
     own_name: str
     chooses_gap_limit: bool
-    keeps_former_limit: bool = False
+    keeps_stored_limit: bool = False
     listed_prices: Prices | None = None
 
     @classmethod
@@ -131,7 +131,7 @@ class ModelRequest:
     def limit_origin(self) -> LimitOrigin | None:
         if "max_tokens" in (self.sampling.left_to_server or ()):
             return None
-        if self.keeps_former_limit:
+        if self.keeps_stored_limit:
             return "former_default"
         return "default" if self.sampling.limit.has_room else "chosen"
 
@@ -181,12 +181,12 @@ class ModelRequest:
         sampling = replace(self.sampling, prompt_revision=min(revision, spec.newest_prompt_revision))
         if self.chooses_gap_limit:  # the stored run may have had other problems
             sampling = replace(sampling, max_tokens=stored_gap_limit(outputs) or usual.max_tokens)
-        former_limit = stored_default_limit(spec, outputs) if spec.policy.keeps_former_limit else None
-        if former_limit is not None:
-            sampling = sampling.with_limit(TokenLimit(former_limit, spec.think_budget))
+        stored_limit = stored_default_limit(spec, outputs) if spec.policy.keeps_stored_limit else None
+        if stored_limit is not None:
+            sampling = sampling.with_limit(TokenLimit(stored_limit, spec.think_budget))
         if self.has_protocols_limit and (stored := limit_of(self.stored_run())) is not None and stored.has_room:
             sampling = sampling.with_limit(stored)
-        return replace(self, sampling=sampling, keeps_former_limit=self.keeps_former_limit or former_limit is not None)
+        return replace(self, sampling=sampling, keeps_stored_limit=self.keeps_stored_limit or stored_limit is not None)
 
     def settings(self) -> RunRecord:
         """The settings that decide the generated texts, apart from the model."""

@@ -1,1 +1,5 @@
-"""Decides which stored work still holds (`reuse`), and opens a stored run with it (`resume`)."""
+"""Decides which stored work still holds (`reuse`), and opens a stored run with it (`resume`).
+
+`earlier_versions`, `earlier_settings` and `stored_thinking` adapt the run of an earlier release where that needs the
+problems, the model or the request. `halo_forge.legacy` has converted the rest when the files were read.
+"""

@@ -2,7 +2,7 @@
 
 A bug fix in a problem loader may change a problem's id, or find tests that were overlooked before. The stored answers
 still belong to that problem, so they are kept and judged again. This module tells that case apart from a user who
-selected different problems. It also recognises a model whose hash an earlier version computed differently.
+selected different problems.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge._util.caching.cache import file_sha256
 from halo_forge.errors import UserError
 from halo_forge.legacy.runs import FIRST_FORMAT
 from halo_forge.problems import ProblemSet, load_problems
@@ -54,18 +53,6 @@ class EarlierProblems:
     hashes: ProblemsRecord | None
     renamed: Mapping[str, str]
     are_corrected: bool
-
-
-def with_earlier_model_hash(requested: RunRecord, stored: RunRecord, weights: Path) -> RunRecord:
-    """Adapt the `requested` run settings so that an earlier version's run of a split GGUF model can be resumed.
-
-    Earlier versions hashed only the first file of the model, `weights`. If the stored run has that hash, it replaces
-    the hash in the returned settings. Otherwise `requested` is returned unchanged.
-    """
-    stored_hash = stored.model.sha256
-    if stored_hash in (None, requested.model.sha256) or stored_hash != file_sha256(weights):
-        return requested
-    return replace(requested, model=replace(requested.model, sha256=stored_hash))
 
 
 def earlier_problems(files: RunFiles, stored: RunRecord, problems: ProblemSet, spec: RunSpec) -> EarlierProblems | None:
@@ -172,7 +159,7 @@ def _match_each_hash(problems: ProblemSet, stored: RunRecord, verifier: str) -> 
     """Recognise each problem by the stored hash of its prompt."""
     before = stored.problems
     hashes, prompts = before.hashes, before.prompts
-    former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items() if old_id in prompts}
+    former_ids = {new_id: old_id for old_id, new_id in problems.ids_by_position.items() if old_id in prompts}
 
     recognised = {}  # stored id -> current problem
     for problem in problems.problems:
@@ -248,7 +235,7 @@ def _match_set_hash(files: RunFiles, stored: ProblemsRecord, problems: ProblemSe
     progress = peek(files)
     sampled = {name for name, _ in progress.judged | progress.waiting}
     for candidate in candidates:
-        former_ids = {new_id: old_id for old_id, new_id in candidate.earlier_ids.items()}
+        former_ids = {new_id: old_id for old_id, new_id in candidate.ids_by_position.items()}
         renamed = {former_ids[problem.id]: problem.id for problem in candidate.problems if problem.id in former_ids}
         with_old_ids = [replace(problem, id=former_ids.get(problem.id, problem.id)) for problem in candidate.problems]
         has_all_sampled = sampled <= {*renamed, *(problem.id for problem in candidate.problems)}

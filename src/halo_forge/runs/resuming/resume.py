@@ -22,11 +22,11 @@ from halo_forge.answers.opened_thinking import with_marked_thinking
 from halo_forge.errors import JudgedDifferently, StoreError
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.resuming import reuse
+from halo_forge.runs.resuming.earlier_settings import with_cluster_of_result
 from halo_forge.runs.resuming.episode_limits import RaisedLimits
 from halo_forge.runs.resuming.stored_run import StoredRun
 from halo_forge.runs.resuming.stored_thinking import AskServer, stored_opening
 from halo_forge.runs.resuming.token_limit import HigherLimit, LongerContext, with_limits_of
-from halo_forge.runs.session.judging import with_cluster_of_result
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.files import store_errors
@@ -83,15 +83,6 @@ def stored_gap_limit(outputs: Iterable[Path]) -> int | None:
         limit = started_run(RunFiles.of(output)).sampling.max_tokens
         if limit in GAP_LIMITS:
             return limit
-    return None
-
-
-def stored_default_limit(spec: RunSpec, outputs: Iterable[Path]) -> int | None:
-    """The default token limit of an earlier version, if one of these runs has it and `spec` asks for no other."""
-    for output in () if spec.fresh or spec.max_tokens is not None else outputs:
-        run = started_run(RunFiles.of(output))
-        if run.max_tokens_origin == "former_default" and run.sampling.think_budget == spec.think_budget:
-            return run.sampling.max_tokens
     return None
 
 

@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge.problems import ProblemSet
-from halo_forge.runs.resuming.earlier_versions import earlier_problems, with_earlier_model_hash
+from halo_forge.runs.resuming.earlier_settings import with_earlier_model_hash
+from halo_forge.runs.resuming.earlier_versions import earlier_problems
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.record import ProblemsRecord, RunRecord

@@ -27,8 +27,8 @@ from halo_forge.problems.own_files.keys import Keys
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
 from halo_forge.runs.fields import Shard
+from halo_forge.runs.resuming.earlier_settings import name_for_files
 from halo_forge.runs.session.dependencies import mark_unavailable
-from halo_forge.runs.session.former_names import name_for_files
 from halo_forge.runs.session.judging import in_language_of
 from halo_forge.runs.session.outputs import result_file, safe_name
 from halo_forge.runs.spec import RunSpec

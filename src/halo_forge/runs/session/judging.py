@@ -29,7 +29,6 @@ from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunFiles, RunStore
 from halo_forge.store.lines import decode_line, intact_lines
-from halo_forge.store.ownership import read_document
 from halo_forge.store.record import ClusterRecord, RunRecord, SandboxRecord
 from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.image_needs import require_tools
@@ -182,15 +181,6 @@ class Judging:
             python=platform.python_version(),
             platform=platform.platform(),
         )
-
-
-def with_cluster_of_result(files: RunFiles, stored: RunRecord) -> RunRecord:
-    """Complete the record of a merge or of an earlier version's run, where only the result may name a cluster."""
-    is_current = not files.pending.exists()
-    with contextlib.suppress(OSError, ValueError):
-        if is_current and RunRecord.of_result(read_document(files.result)).cluster:
-            return replace(stored, sandbox=replace(stored.sandbox, on_cluster=True))
-    return stored
 
 
 @contextlib.contextmanager

@@ -25,8 +25,8 @@ from itertools import groupby
 from typing import NamedTuple, Protocol
 from weakref import WeakValueDictionary
 
-from halo_forge.errors import Cancelled, EngineError, GenerationStopped, HaloForgeError, UserError
-from halo_forge.models.base import GenerationRequest, Sampler
+from halo_forge.errors import Cancelled, EngineError, GenerationStopped, UserError
+from halo_forge.models.base import GenerationRequest, Sampler, generate_requested
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
 from halo_forge.types import Anomaly, Outcome, Problem, Sample, SampleKey, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
@@ -229,19 +229,6 @@ def generate_missing(
 ) -> Iterator[Sample]:
     """Have `sampler` generate all missing samples; see `generate_requested`."""
     return generate_requested(sampler, missing_requests(problems, samples, store), cancel)
-
-
-def generate_requested(
-    sampler: Sampler, requests: Iterable[GenerationRequest], cancel: threading.Event
-) -> Iterator[Sample]:
-    """Generate the samples for `requests`. Any unexpected exception of the engine is raised as `EngineError`."""
-    try:
-        yield from sampler.generate(requests, cancel)
-    except HaloForgeError:
-        raise
-    except Exception as error:  # may be any exception of the engine's code
-        _log.exception("engine %s failed", sampler.info.engine)
-        raise EngineError(f"engine {sampler.info.engine} failed: {type(error).__name__}: {error}") from error
 
 
 def with_unjudgeable(

@@ -75,12 +75,12 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         listener(Note(f"note: {note}"))
     chosen = {name for result in results for name in result.problems or ()}
     if (only := read_ids(spec.only)) is not None:
-        index = IdIndex(chosen, earlier={})
+        index = IdIndex(chosen, by_position={})
         chosen = {match for name in only for match in index.matches(name)}
         if ambiguous_id := next((name for name in only if len(index.matches(name)) > 1), None):
             raise UserError(f"--only {spec.only}: {quote(ambiguous_id)} matches several problems; write the whole id")
 
-    selected = None if only is None else IdIndex({*only, *chosen}, earlier={})  # also problems without a verdict
+    selected = None if only is None else IdIndex({*only, *chosen}, by_position={})  # also problems without a verdict
     sources = []
     # --prompts may be a pipe, so it is read for all results at once.
     load_once = cache(lambda name, selection: with_edits(load(name, selection)))

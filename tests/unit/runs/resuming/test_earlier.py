@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge._util.caching.cache import file_sha256
 from halo_forge.models.weights.gguf import sha256_of
-from halo_forge.runs.resuming.earlier_versions import with_earlier_model_hash
+from halo_forge.runs.resuming.earlier_settings import with_earlier_model_hash
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.types import JSONObject, Language
 from support.judging import missing_tools

@@ -181,7 +181,7 @@ def test_a_problem_may_change_as_long_as_nothing_stored_depends_on_it(stored_for
 def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id() -> None:
     misread = replace(A, id="1", tests=None, prompt="One.\r\nTwo.")  # from a table
     store_run(identity_of(problem_set(misread, B)) | {"format": 2}, name="1")
-    store, notes = resumed(problem_set(A, source="p.csv", earlier_ids={"1": "a"}))
+    store, notes = resumed(problem_set(A, source="p.csv", ids_by_position={"1": "a"}))
     why = "the tests have changed, or this version reads the problems differently"
     assert notes == [f"note: {why}, so the stored samples are judged again"]
     assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
@@ -282,7 +282,7 @@ def test_the_language_of_another_verifier_is_no_misreading() -> None:
 def test_a_misread_problem_is_recognised_if_its_id_was_read_correctly() -> None:
     store_run(identity_of(problem_set(CPP)) | {"format": 5})
     inferred = replace(CPP, language=Language.BASH, language_is_inferred=True)
-    store, _ = resumed(problem_set(inferred, earlier_ids={"line-1": "a"}))
+    store, _ = resumed(problem_set(inferred, ids_by_position={"line-1": "a"}))
     assert list(store.waiting_keys) == [("a", 0)]
 
 
@@ -304,7 +304,7 @@ def test_the_first_format_has_one_hash_for_all_problems() -> None:
     assert (earlier(problems, True, hash="x"), earlier(problems, True, hash="x", name="q")) == (corrected, unknown)
 
     old_hash = problems_hash([replace(two.problems[0], id="1"), two.problems[1]])
-    assert earlier(replace(two, earlier_ids={"1": "a"}), hash=old_hash) == replace(corrected, renamed={"1": "a"})
+    assert earlier(replace(two, ids_by_position={"1": "a"}), hash=old_hash) == replace(corrected, renamed={"1": "a"})
 
     os.utime("p.jsonl", (4, 4))  # the file is older than the unfinished run, so it cannot have been edited since
     assert earlier(problems, hash="x") == corrected
