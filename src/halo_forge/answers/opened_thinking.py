@@ -119,7 +119,7 @@ def may_be_thinking(sample: Sample) -> bool:
 
 
 def with_marked_thinking(sample: Sample, opening: Opening | None) -> Sample:
-    """A sample of a file or of an earlier release, as it would be stored if it came from a server now."""
+    """A sample of a file or of a stored run, as it would be stored if it came from a server now."""
     is_copy = not sample.finish_reason.is_complete and repeats_thinking(sample.text, sample.reasoning)
     if is_copy and not thinking.thinks(sample.text):
         return replace(sample, text=THINK.opening + sample.text, reasoning=None, think_tokens=sample.n_tokens)

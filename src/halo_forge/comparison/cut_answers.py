@@ -38,7 +38,7 @@ def cut_counts(result: Result, compared: Sequence[Result] = ()) -> dict[str, int
         return {name: count.cut for name, count in problems.items() if count.cut}
 
     total = sum(caveat.samples or 0 for caveat in caveats_of(result) if caveat.kind in _CUT_KINDS)
-    return spread_over_failures(result, total)  # version 1.2 recorded only that
+    return spread_over_failures(result, total)  # only the total was recorded
 
 
 def at_best(result: Result, compared: Sequence[Result] = ()) -> Result:

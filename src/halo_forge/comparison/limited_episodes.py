@@ -67,7 +67,7 @@ def limited_counts(result: Result, ending: Ending) -> dict[str, int]:
     problems = result.problems or {}
     if result.agent is None or any(count.limited for count in problems.values()):
         return {name: count.limited[ending] for name, count in problems.items() if count.limited.get(ending)}
-    ended = result.agent.endings.get(ending)  # version 1.4 recorded only the total
+    ended = result.agent.endings.get(ending)  # only the total was recorded
     return {} if ended is None else spread_over_failures(result, ended.episodes - ended.passed)
 
 

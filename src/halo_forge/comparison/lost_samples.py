@@ -22,7 +22,7 @@ def lost_counts(result: Result) -> dict[str, int]:
     if result.lost is not None or not result.unscored:
         return result.lost or {}
 
-    usual = _samples_each(result)  # version 1.6 recorded only the total
+    usual = _samples_each(result)  # only the total was recorded
     return {name: min(usual - one.n, result.unscored) for name, one in (result.problems or {}).items() if one.n < usual}
 
 

@@ -219,7 +219,7 @@ def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_h
     with contextlib.suppress(OSError, ResultFileError, IndexError):
         is_recorded = complete_line(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes()
         result = load_results([str(spec.output)]).results[0]
-        if is_recorded or _fits_from_earlier_release(result, request, judging):
+        if is_recorded or _fits_from_other_release(result, request, judging):
             # Without its samples, a run could not be resumed.
             return result if not request.files.samples.exists() or has_its_verdicts(result) else None
     return None
@@ -242,7 +242,7 @@ def _has_other_weights(request: ModelRequest) -> bool:
     return any(compare_fingerprints(stored, weights).match is Match.OTHER for weights in listed)
 
 
-def _fits_from_earlier_release(result: Result, request: ModelRequest, judging: Judging) -> bool:
+def _fits_from_other_release(result: Result, request: ModelRequest, judging: Judging) -> bool:
     """Whether another release has finished this cell with a server, which may be gone. Its digest can't be repeated."""
     run = result.run_record
     is_of_this_version = run.halo_forge == __version__ and result.verdict_digests is not None

@@ -44,7 +44,7 @@ class NearMiss:
 
     @property
     def can_drop_all(self) -> bool:
-        """Whether another test fails without the fix. Runs up to 1.5 don't store that, so it is checked later."""
+        """Whether another test fails without the fix. If the run has not stored that, it is checked later."""
         return not self.task.tests_to_fix or not self.messages.keys() >= set(self.task.tests_to_fix)
 
     def source_of(self, test: str) -> str | None:

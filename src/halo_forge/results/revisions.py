@@ -136,7 +136,7 @@ def _has_other_samples(result: Result, samples: str) -> bool:
 
 
 def _prompts_argument(result: Result, compared: Sequence[Result]) -> str:
-    """The value of ``--prompts``, or a placeholder for it, because earlier releases did not record it."""
+    """The value of ``--prompts``, or a placeholder for it, if no result has recorded it."""
     from halo_forge.problems.registry import is_known_set  # slow to import
 
     for other in (result, *compared):

@@ -1,8 +1,8 @@
 """Recognises results of the stages of one training, such as a base model, its SFT model and the RAFT cycles after it.
 
-A model that halo-forge has trained lists the ids of all its stages, and its results copy that list. Models from
-version 1.0 and models behind a server have no such list. They are recognised by the names ``sft`` and ``cycle_N`` in
-the model's path, or else in the path of the result file. So are another trainer's ``checkpoint-N``, and their ``base``.
+A model that halo-forge has trained lists the ids of all its stages, and its results copy that list. Models without
+such a list, such as those behind a server, are recognised by the names ``sft`` and ``cycle_N`` in the model's path, or
+else in the path of the result file. So are another trainer's ``checkpoint-N``, and their ``base``.
 """
 
 from __future__ import annotations

@@ -237,7 +237,7 @@ class Summary:
         self._judging = JudgingTime()
         for times in earlier_times:
             self._spans.add(times)
-            if times.generated_at is not None:  # otherwise it is an earlier release's span of judging, with its pauses
+            if times.generated_at is not None:  # otherwise it is a whole span of judging, with its pauses
                 self._judging.add(times)
 
     def add(self, problem: Problem, judged: JudgedSample) -> None:
@@ -302,7 +302,7 @@ class Summary:
         tokens = totals.tokens(spans.generation_s, thinking_cut, self._episodes.context)
         lost = {tally.problem.id: tally.lost for tally in tallies if tally.lost}
         notes = hardware_notes(run)
-        # The few answers that finish a run of an earlier release are not typical of it.
+        # If most samples have no recorded latency, the others are not typical of the run.
         latencies = self._latencies if 2 * len(self._latencies) > sum(n for n, _ in counts) else []
         return Result(
             total=len(scored),

@@ -86,7 +86,7 @@ def _is_counted(stored: _Stored, result: Result, number: int) -> bool:
     if result.verdict_digests is not None:
         return result.verdict_digests[number - 1 : number] == (str(stored.digest),)
 
-    # A result up to version 1.2 has only counts.
+    # Without digests, only the counts can be compared.
     lacking = Counter(result.all_tries[number].outcomes) - stored.outcomes
     counts = (result.problems or {}) if number == 1 else {}
     has_same_counts = all((one.n, one.c) == (stored.judged[name], stored.passed[name]) for name, one in counts.items())

@@ -57,7 +57,7 @@ class AgentSettings:
         if self.prices is not None:  # they are not compared, but a run that resumes without prices needs them
             del identity_fields["prices"]["source"]
             if self.prices.cache_write is None:
-                del identity_fields["prices"]["cache_write"]  # earlier releases do not have this price
+                del identity_fields["prices"]["cache_write"]  # a stored run without this price must still match
         return identity_fields
 
     def cost(self, steps: Iterable[Step]) -> float:

@@ -19,9 +19,9 @@ NO_ANSWER = "(no answer)"  # servers reject an empty message
 def conversation(episode: Episode, *, with_echo: bool = False) -> tuple[Message, ...]:
     """The messages of an episode, without side requests such as those for a title or a summary (`Step.aside`).
 
-    An agent program's requests are stored, so its last one is used. The episodes of our own loop, and those of agent
-    programs in earlier releases, are rebuilt from their steps. Only these can keep `Message.echo` (`with_echo`): the
-    fields that the server wants to get back, such as signed thinking.
+    An agent program's requests are stored, so its last one is used. An episode without stored requests, such as one
+    of our own loop, is rebuilt from its steps. Only such an episode can keep `Message.echo` (`with_echo`): the fields
+    that the server wants to get back, such as signed thinking.
     """
     if episode.has_requests:
         return _last_request_and_reply(episode)

@@ -7,7 +7,7 @@ like the problem itself.
 A protocol (`SamplingSettings.protocol`) brings its own wording. It may also prefill the start of a chat model's answer,
 which is then the last message, for the model to continue.
 
-The prompts of every released revision (`SamplingSettings.prompt_revision`) stay available, character for character.
+The prompts of every revision (`SamplingSettings.prompt_revision`) stay available, character for character.
 """
 
 from __future__ import annotations

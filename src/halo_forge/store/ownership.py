@@ -1,8 +1,8 @@
 """Decides which files a command may replace, move or delete: only those that halo-forge wrote for the same output.
 
 Before any work, a command calls `declare` with what it reads and what it will write. Each `Output` says how to
-recognise our own file by its content, or by a record beside it. There is no central list of written files, so those of
-earlier releases and those copied from another machine are recognised too.
+recognise our own file by its content, or by a record beside it. There is no central list of written files, so a file
+is recognised whenever it was written, and also if it was copied from another machine.
 
 Limits: a file that another program creates while the command runs is not noticed.
 """

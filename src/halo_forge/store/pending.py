@@ -32,7 +32,7 @@ class ProblemFacts:
     is_tree: bool = False  # whether an answer changes a project's files
     group: str | None = None
     has_suffix: bool = False  # whether an answer fills a gap
-    prompt_starts_program: bool | None = None  # None in the files of earlier releases
+    prompt_starts_program: bool | None = None  # None if it was not recorded
     is_long_context: bool = False
     limits: LimitOverrides = field(default_factory=LimitOverrides)
     max_tokens: int | None = None  # the problem's own
@@ -68,7 +68,7 @@ class PendingResult:
 
     Attributes:
         run: the result's ``run`` section.
-        wanted: the number of requested samples; ``None`` for a run of a release that did not store it.
+        wanted: the number of requested samples; ``None`` if it was not recorded.
         metrics: the names of the metrics besides pass@k.
         order: that of the samples, if a model generates them.
     """

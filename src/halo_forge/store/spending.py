@@ -25,7 +25,7 @@ class _Line:
 
     usage: Usage
     usd: float | None
-    request: str | None = None  # up to version 1.6, each request had only one line
+    request: str | None = None  # None if no other line is about the same request
     estimated: bool = False
 
 
@@ -55,13 +55,13 @@ def _last_lines(files: RunFiles) -> Iterator[_Line]:
 def _cost(line: _Line, prices: Prices | None) -> float | None:
     if prices is None:
         return line.usd
-    # Listed prices change with the hour, so a line of version 1.6 keeps those of its own.
+    # Listed prices change with the hour, so a line without a listed cost keeps the cost that it has recorded.
     has_own_price = prices.source == "genai-prices" and line.usage.listed is None and line.usd is not None
     return line.usd if has_own_price else prices.cost(line.usage)
 
 
 def _unrecorded(files: RunFiles) -> Iterator[_Line]:
-    """The requests of a run that had no prices, or is of an earlier release, as far as its samples show them."""
+    """The requests of a run that has not recorded them, such as one without prices, as far as its samples show them."""
     for run in (files, *files.of_all_tries()):
         steps = {
             (one.problem_id, one.index, one.number): one.step.usage for one in intact_lines(run.steps, decode_step)

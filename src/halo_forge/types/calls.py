@@ -96,7 +96,7 @@ class Calls:
         return [call.as_assert() for call in self.cases]
 
     def identity(self) -> str:
-        """The fields as one text, for `Problem.hash`. It is spelt so that released hashes stay valid."""
+        """The fields as one text, for `Problem.hash`. It is spelt so that stored hashes stay valid."""
         helpers, setup = self.helpers, self.setup()
         if (longest := self.longest_list) is not None:
             helpers.append("arguments")
@@ -139,6 +139,6 @@ def suite_identity(tests: str | None) -> str | None:
 
 @functools.cache
 def _hashed_helper(name: str) -> str:
-    """The constant for a helper: its name, or the source that released hashes cover. That file must never change."""
-    released = json.loads(Path(__file__).with_name("hashed_helpers.json").read_bytes())
-    return str(released.get(name, name))
+    """The constant for a helper: its name, or the source that stored hashes cover. That file must never change."""
+    sources = json.loads(Path(__file__).with_name("hashed_helpers.json").read_bytes())
+    return str(sources.get(name, name))

@@ -17,7 +17,7 @@ class Hashed(Enum):
 
     NO = auto()
     IF_SET = auto()  # under its own name, unless it has its default
-    IN_PARTS = auto()  # `Problem.hash` picks those parts that the releases have always hashed
+    IN_PARTS = auto()  # `Problem.hash` picks the parts that stored hashes cover
 
 
 class Decides(Enum):

@@ -56,7 +56,7 @@ def verify_as_meant(verify: Verify, verifier: Verifier, problem: Problem, sample
 
 def _confirmed(verify: Verify, languages: frozenset[Language], problem: Problem) -> list[Problem]:
     """The readings that the reference passes. If it passes none, those that need no reference."""
-    runnable = (other for other in problem.other_readings if other.fault is None)  # version 1.6 has exported others
+    runnable = (other for other in problem.other_readings if other.fault is None)  # an exported set may have others
     others = [other for other in runnable if other.cases or other.language in languages]
     readings = [problem.read_as(None), *(_judgeable(problem.read_as(other), problem) for other in others)]
     reserved = [number for number, other in enumerate(others, 1) if other.needs_reference]

@@ -69,7 +69,7 @@ def test_only_a_wrong_or_incomplete_number_is_red() -> None:
     lines = coloured(terminal.render(one)).splitlines()
     (red,) = (line for line in lines if RED in line)
     assert "could not be judged" in red
-    assert any("step_limit" in line and "a higher --max-steps needs a new --output" in line for line in lines)
+    assert any("step_limit" in line and "raise it" in line for line in lines)
     assert not any("ended at the step limit and failed" in line for line in lines)
     assert "compile rate" not in notebook.result_table(one)
 

@@ -41,7 +41,7 @@ def is_agent(result: Result) -> bool:
 def episode_warnings(episode: Episode) -> tuple[str, ...]:
     """Warnings that the stored transcript may lack messages that the agent program sent to the model."""
     if episode.lacks_requests:
-        return ("an earlier version stored this episode, so the program's messages may be incomplete",)
+        return ("this episode's requests were not stored, so the program's messages may be incomplete",)
     return episode.warnings
 
 

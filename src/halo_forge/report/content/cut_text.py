@@ -97,8 +97,9 @@ def _equalising(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _needs_new_run(result: Result, ending: Ending) -> bool:
-    is_of_version_1_4 = not any(count.limited for count in (result.problems or {}).values())
-    lacks_echo = is_of_version_1_4 and result.run_record.agent.format == AgentFormat.TOOLS
+    # A run that has not counted its limited episodes by problem has not stored `Step.echo` either.
+    lacks_counts = not any(count.limited for count in (result.problems or {}).values())
+    lacks_echo = lacks_counts and result.run_record.agent.format == AgentFormat.TOOLS
     return bool(result.run_record.agent.program) or (lacks_echo and ending is not Ending.STEP_LIMIT)
 
 

@@ -162,7 +162,7 @@ def difference_in_words(difference: PairedDifference) -> str:
     low, high, verdict = difference.low, difference.high, difference.verdict
     remark = ""
     if verdict == UNDECIDED and low is not None and high is not None and (low > 0 or high < 0):
-        remark = f", but p = {format_p(difference.p_value)}"  # only earlier releases stored this combination
+        remark = f", but p = {format_p(difference.p_value)}"  # a stored interval may disagree with its p-value
     return f"{measure_label(difference.measure)} {_amount(difference, remark)}: {verdict}"
 
 

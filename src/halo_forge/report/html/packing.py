@@ -126,7 +126,7 @@ def problem_content(name: str, evidences: Sequence[ResultEvidence]) -> JSONObjec
 
 
 def _stored_problem(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
-    """A problem as stored by one of the results. Prefer a copy with the reference solution, which old releases omit."""
+    """A problem as stored by one of the results. Prefer a copy with the reference solution, which some copies lack."""
     stored = [evidence.problems[name] for evidence in evidences if name in evidence.problems]
     return min(stored, key=lambda problem: problem.reference is None, default=None)
 

@@ -471,7 +471,7 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     replies = pluralise(agent.cut_replies, "reply", "replies")
     fix_limit = f"{replies} reached the token limit, so {_more_tokens_advice(run, run.result.problems or ())}"
     if agent.cut_replies > agent.format_errors and Ending.TOKEN_LIMIT not in agent.endings:
-        fix_format = fix_limit  # earlier releases ended such episodes as format errors
+        fix_format = fix_limit  # the cut replies were counted as format errors
     elif run.record.agent.program is not None:
         fix_format = "check the chat template, or the server's parser of tool calls"
     elif run.record.has_sampling_options:

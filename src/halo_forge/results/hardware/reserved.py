@@ -16,7 +16,7 @@ def reserving_engine(model: ModelRecord) -> str | None:
     """The name of a model's engine, if it reserves memory whatever the model needs."""
     if model.engine == "vllm":
         return "vLLM"
-    server = _RESERVING_SERVER.search(model.engine_version or "")  # every release has stored the kind there
+    server = _RESERVING_SERVER.search(model.engine_version or "")  # every stored run has the kind there
     return None if server is None else server[1]
 
 

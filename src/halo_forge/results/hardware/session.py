@@ -58,7 +58,7 @@ class Slice(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
     devices: tuple[DeviceUsage, ...]
     memory_bytes: _Bytes | None
     system_bytes: _Bytes | None
-    busy_s: _Finite  # earlier versions stored negative values when the kernel's iowait counter jumped
+    busy_s: _Finite  # a stored value may be negative, because the kernel's iowait counter can jump
     total_s: _Amount
 
     def part_within(self, start: float, end: float) -> float:

@@ -226,7 +226,7 @@ def _bare_problem(facts: ProblemFacts, stored: StoredProblem | None) -> Problem:
 def _from_record(record: RunRecord, files: RunFiles) -> PendingResult:
     """Reconstruct a missing ``x.pending.jsonl`` from the stored settings. The sample count may remain unknown."""
     facts = tuple(ProblemFacts(name, digest) for name, digest in record.problems.hashes.items())
-    if not facts:  # the first releases did not list the problems
+    if not facts:  # the record does not list the problems
         stored = peek(files)
         names = dict.fromkeys(name for name, _ in stored.judged | stored.waiting)
         facts = tuple(ProblemFacts(name, None) for name in names)

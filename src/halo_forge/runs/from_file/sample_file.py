@@ -115,7 +115,7 @@ def _content_hash(sample: Sample) -> int:
     marks = thinking.marks_of(sample.text)  # a stored sample may have got its start mark from us
     text = sample.text if marks is None else sample.text.removeprefix(marks.opening)
     tokens = sample.n_tokens, sample.prompt_tokens, sample.think_tokens
-    form = SampleForm.SOLUTION if sample.form is SampleForm.PROGRAM else sample.form  # as earlier versions read it
+    form = SampleForm.SOLUTION if sample.form is SampleForm.PROGRAM else sample.form  # a stored sample may have either
     return hash((form, text, sample.finish_reason, tokens))
 
 

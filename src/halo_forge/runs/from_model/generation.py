@@ -223,7 +223,7 @@ class Generation:
 
         self._is_loaded, load_s = True, time.monotonic() - started
         device = asdict(placement)
-        if placement.weights_gb is None:  # so that it equals the entry that an earlier release stored for this device
+        if placement.weights_gb is None:  # so that it equals a stored entry for this device that lacks the key
             del device["weights_gb"]
         identity.add_to_model(self._store, ModelRecord(devices=(device,), load_time=load_s))
         if placement != Placement():

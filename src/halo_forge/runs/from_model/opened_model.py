@@ -84,7 +84,7 @@ class OpenedModel:
         model = ModelRecord.of({**self._facts(), "name": self.request.name, "size_bytes": self.size_bytes})
         if stored.prompt_style is not None:
             model = replace(model, prompt_style=stored.prompt_style, thinking=stored.thinking)
-        if model.template_date is not None:  # an earlier release has let the template print the day of its samples
+        if model.template_date is not None:  # without a stored date, the template has printed the day of each sample
             model = replace(model, template_date=stored.template_date or TODAY)
         if stored.lacks_template:  # the stored style is the one that was assumed before the first request
             model = replace(model, prompt_style=PromptStyle.COMPLETION.value)
@@ -213,7 +213,7 @@ def _with_stored_dtype(request: ModelRequest, choice: EngineRequest) -> EngineRe
 
 
 def _was_merged(request: ModelRequest) -> bool:
-    """Whether the stored run has samples of an adapter that was merged, as every adapter was up to version 1.6."""
+    """Whether the stored run has samples of an adapter that was merged into its base model."""
     stored = request.stored_run().model
     return stored.engine == "transformers" and UNMERGED not in (stored.runs_as or ())
 

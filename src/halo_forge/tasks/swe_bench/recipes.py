@@ -61,7 +61,7 @@ class Pins:
 
     @property
     def key(self) -> object:
-        """The environment's key in caches and stored runs. The default BLAS is omitted, as in earlier releases."""
+        """The environment's key in caches and stored runs. The default BLAS is omitted, so that they stay valid."""
         return self if self.blas == USUAL_BLAS else (self, self.blas)
 
 

@@ -45,7 +45,7 @@ class Remark(Enum):
     THINKING = "the thinking of {} is not learned with this model's chat template"
     TEXT = "the text beside the tool calls of {} is not learned, because the model's chat template does not show it"
     SPLIT = "the chat template rewrites earlier turns, so a new sequence starts at {}; training takes longer"
-    INFERRED = "the conversation before {} may be incomplete, because an earlier version did not store its requests"
+    INFERRED = "the conversation before {} may be incomplete, because its requests were not stored"
 
 
 def remark_lines(remarks: Counter[Remark]) -> list[str]:

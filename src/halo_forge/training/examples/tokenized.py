@@ -156,7 +156,7 @@ def write_examples(path: Path, examples: Iterable[Example]) -> None:
 def _encode_example(example: Example) -> bytes:
     line = asdict(example)
     if not example.masked:
-        del line["masked"]  # keeps the file's hash unchanged, so that checkpoints of earlier releases stay valid
+        del line["masked"]  # stored checkpoints are recognised by the hash of a file without this key
     return encode_line(line)
 
 

@@ -91,9 +91,9 @@ def _rows_of_results(
             what = "the results do not say whether the answer was cut off; they count as complete"
             listener(Note(f"note: for {pluralise(index.without_finish_reason, 'sample')}, {what}"))
         if index.without_requests:
-            what = f"an earlier version stored {pluralise(index.without_requests, 'episode')} of an agent program"
+            what = f"the requests of {pluralise(index.without_requests, 'episode')} of an agent program were not stored"
             why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
-            listener(Note.warning(f"{what} without the requests, so {why}"))
+            listener(Note.warning(f"{what}, so {why}"))
         for problem in problems:
             answers = index.selected(problem)
             if spec.format == "sft":

@@ -71,7 +71,7 @@ class SampleIndex:
         without_finish_reason: the number of selected samples with an unknown finish reason, such as imported ones.
         has_tools: whether a selected episode has tools.
         has_context: whether a selected sample has replies that are not to be learned.
-        without_requests: the number of selected episodes of agent programs that an earlier version stored.
+        without_requests: the number of selected episodes of agent programs whose requests were not stored.
     """
 
     _database: sqlite3.Connection

@@ -178,7 +178,7 @@ def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) ->
     counts = result.problems or {}
     for problem in problem_set.problems:
         if problem.id not in counts or counts[problem.id].hash not in (problem.hash, *problem.other_hashes):
-            # An earlier version may have read the same file differently.
+            # The same file may have been read differently when the result was stored.
             what = f"{path} and {prompts} have different problems under the id {quote(problem.id)}"
             raise UserError(f"{what}; give the --prompts that it was measured on, or repeat its run with these")
     return problem_set
@@ -186,7 +186,7 @@ def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) ->
 
 def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     """What ``--prompts`` may have been for a set of this name."""
-    recorded = os.path.expanduser(local_path(result.run_record.prompts or ""))  # earlier versions stored only the name
+    recorded = os.path.expanduser(local_path(result.run_record.prompts or ""))  # a result may have only the name
     is_fetched = result.run_record.problems.revision is not None  # a missing file must not be sought on the hub
     is_stored = os.path.isfile(without_function(recorded)) or os.path.isdir(recorded)  # a pipe would block
     if recorded and (is_fetched or is_stored):

@@ -1,7 +1,7 @@
 """Derives the settings of a RAFT run that the user has not given, and says why.
 
-A run stores what was derived, and keeps it when it is resumed, also on another machine or with more cycles. A run up to
-version 1.4 has stored nothing, and so keeps the plain defaults of `halo_forge.training.spec`.
+A run stores what was derived, and keeps it when it is resumed, also on another machine or with more cycles. A run that
+has stored nothing keeps the plain defaults of `halo_forge.training.spec`.
 """
 
 from __future__ import annotations

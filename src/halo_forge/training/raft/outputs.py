@@ -62,7 +62,7 @@ def _has_recorded_sizes(model: Path) -> bool:
 
 def _is_exported_here(paths: CyclePaths, file: Path) -> bool:
     metadata = read_header(file).values
-    has_our_name = metadata.get("general.name") == short_name(paths.final_model)  # all that version 1.0 recorded
+    has_our_name = metadata.get("general.name") == short_name(paths.final_model)  # a file may record nothing else
     return has_our_name or choice_from_metadata(metadata) is not None
 
 

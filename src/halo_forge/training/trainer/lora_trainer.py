@@ -159,7 +159,7 @@ class LoraTrainer:
         return ends
 
     def _compatible_checkpoint(self) -> Checkpoint | None:
-        """The latest checkpoint, unless an earlier release wrote it with adapters on other layers."""
+        """The latest checkpoint, unless its adapters are on other layers."""
         latest = self._checkpoints.latest()
         if latest is None:
             return None

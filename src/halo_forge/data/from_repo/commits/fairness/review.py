@@ -1,6 +1,6 @@
 """For ``data check``: checks that a stored task from a commit is fair by the current rules. Nothing is run here.
 
-An earlier version of halo-forge, with fewer rules, may have made the task.
+The task may have been made under fewer rules.
 """
 
 from __future__ import annotations

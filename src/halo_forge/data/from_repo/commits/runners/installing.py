@@ -75,7 +75,7 @@ class Installer:
     def install(self, factory: ProjectFactory, tree: Tree, entry: LogEntry, digest: str | None = None) -> str:
         """Install the packages of a commit, and return its `Commit.packages`. Raises `DependencyError`.
 
-        A stored task gives its `digest`, which an earlier release has computed without the indexes.
+        A stored task gives its `digest`, which may differ from the one that would be computed now.
         """
         runner, context, root, day = factory.suites.runner, factory.judge.context, factory.request.root, entry.day
         python = context.python if factory.roots(tree) else None
