@@ -20,14 +20,14 @@ WIDE = 'int main(void) { long long a, b; scanf("%lld %lld", &a, &b); printf("%ll
 NARROW = 'int main(void) { int a, b; scanf("%d %d", &a, &b); printf("%d\\n", (int)((unsigned)(a + b) / 2)); return 0; }'
 
 
-@pytest.fixture(params=["JudgeContext", "Workshop"])
-def installed(request: pytest.FixtureRequest, halo: CommandLine) -> dict[str, str]:
-    """Where Python has to look to find it, as it is now and with the words of older plug-ins."""
+@pytest.fixture
+def installed(halo: CommandLine) -> dict[str, str]:
+    """Where Python has to look to find it."""
     blocks = dict(re.findall(r"^```(python|toml)\n(.*?)^```", DOCUMENT.read_text(encoding="utf-8"), re.S | re.M))
     site = halo.directory / "site"
     info = site / "halo_forge_ubsan-1.0.dist-info"
     info.mkdir(parents=True)
-    (site / "halo_forge_ubsan.py").write_text(blocks["python"].replace("JudgeContext", request.param), encoding="utf-8")
+    (site / "halo_forge_ubsan.py").write_text(blocks["python"], encoding="utf-8")
     project = tomllib.loads(blocks["toml"])["project"]
     (info / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {project['name']}\nVersion: {project['version']}\n")
     groups = project["entry-points"].items()

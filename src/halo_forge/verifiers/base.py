@@ -150,9 +150,6 @@ class JudgeContext:
         )
 
 
-Workshop = JudgeContext  # older plug-ins import this name
-
-
 class VerdictBuilder:
     """Builds the verdict on one sample and measures how long judging it took."""
 
