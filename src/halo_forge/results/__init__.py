@@ -15,10 +15,11 @@ from halo_forge.results.reading.companion_files import evidence_of
 from halo_forge.results.reading.find import load_results
 
 OFFERED = """
-    caveats.common_failure caveats.finding caveats.token_limits failure_facts hardware.devices hardware.figures
-    hardware.reserved hardware.sampler hardware.session near_misses other_tools other_tools.harbor other_tools.trials
-    raft_run reading.companion_files reading.find reading.inspecting reading.newer_edits reading.unfinished
-    reading.unjudged result_file revisions schema shortening stages summary swe_bench tries
+    caveats.common_failure caveats.finding caveats.missing_work caveats.tests caveats.token_limits failure_facts
+    hardware.devices hardware.figures hardware.reserved hardware.sampler hardware.session near_misses other_tools
+    other_tools.harbor other_tools.trials raft_run reading.companion_files reading.find reading.inspecting
+    reading.newer_edits reading.unfinished reading.unjudged result_file revisions schema shortening stages summary
+    swe_bench tries
 """
 
 __all__ = ["evidence_of", "load_results"]

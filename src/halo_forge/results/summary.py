@@ -13,8 +13,10 @@ from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.caveats.after_code import AfterCodeTally, could_stop_after_code
 from halo_forge.results.caveats.common_failure import FailureReasons
-from halo_forge.results.caveats.finding import find_caveats
-from halo_forge.results.caveats.symptoms import Symptoms, by_frequency
+from halo_forge.results.caveats.finding import Findings, find_caveats
+from halo_forge.results.caveats.limits import OnlyReasoning
+from halo_forge.results.caveats.machine import MissingPackage
+from halo_forge.results.caveats.model import SeveralModels
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.reserved import reservation_note
 from halo_forge.results.hardware.session import Session
@@ -225,7 +227,7 @@ class Summary:
     """Running counts for the samples of a run, from which a result can be made at any time."""
 
     def __init__(self, problems: Sequence[ProblemFacts], earlier_times: Iterable[Times] = ()) -> None:
-        self.symptoms = Symptoms()  # the signs of trouble in the samples so far
+        self.findings = Findings()
         self.has_all_times = True  # otherwise there are no times, because those of some samples would mislead
         self._timed_phases: set[tuple[bool, bool]] = set()
         self._tallies = {problem.id: _Tally(problem) for problem in problems}
@@ -246,7 +248,7 @@ class Summary:
         self._totals.add(judged)
         self._spans.add(judged.times)
         self._judging.add(judged.times)
-        self.symptoms.add(problem, judged.sample, judged.verdict)
+        self.findings.add(problem, judged.sample, judged.verdict)
         if judged.verdict.outcome is Outcome.JUDGE_ERROR:
             self._episodes.not_started += judged.sample.episode is None
             return
@@ -263,8 +265,6 @@ class Summary:
             tally.usage += judged.sample.usage
             if episode.ending in LIMIT_ENDINGS and not judged.verdict.passed:
                 tally.limited[str(episode.ending)] += 1
-            if not episode.can_continue:
-                self.symptoms.final_endings.add(episode.ending)
 
     def result(
         self,
@@ -279,13 +279,13 @@ class Summary:
         beginning: CountedBeginning | None = None,
     ) -> Result:
         """The result without caveats. `summarize` documents the arguments."""
-        tallies, totals, symptoms, spans = list(self._tallies.values()), self._totals, self.symptoms, self._spans
+        tallies, totals, findings, spans = list(self._tallies.values()), self._totals, self.findings, self._spans
         judging = self._judging
         if not self.has_all_times:
             spans, judging, measured, load_s = phase_spans(()), JudgingTime(), (), None
         scored = [tally for tally in tallies if tally.n]
         counts = [(tally.n, tally.passed) for tally in scored]
-        problems = {tally.problem.id: tally.count(symptoms.cut[tally.problem.id], prices) for tally in scored}
+        problems = {tally.problem.id: tally.count(findings.cut[tally.problem.id], prices) for tally in scored}
         has_groups = any(problem.group is not None for problem in problems.values())
         groups = group_names(problems, problems) if has_groups else None
 
@@ -298,7 +298,7 @@ class Summary:
         extra_metrics = {metric.name: metric.mean(counts, groups) for metric in metrics}
 
         solved = sum(tally.passed > 0 for tally in scored)
-        thinking_cut = symptoms.only_reasoning.samples + symptoms.only_reasoning_in_full_context
+        thinking_cut = findings[OnlyReasoning].affected.samples + findings[OnlyReasoning].in_full_context
         tokens = totals.tokens(spans.generation_s, thinking_cut, self._episodes.context)
         lost = {tally.problem.id: tally.lost for tally in tallies if tally.lost}
         notes = hardware_notes(run)
@@ -327,7 +327,7 @@ class Summary:
                 compiled=sum(tally.compiled for tally in scored),
                 passed=sum(tally.passed for tally in scored),
                 repeats=sum(tally.repeats for tally in scored),
-                cut=symptoms.cut.total(),
+                cut=findings.cut.total(),
                 redrawn=totals.redrawn,
             ),
             unscored=totals.outcomes[Outcome.JUDGE_ERROR],
@@ -349,8 +349,8 @@ class Summary:
                 metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
             ),
             common_failure=self._failures.most_common(has_options=run.has_sampling_options),
-            missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
-            answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
+            missing_modules=findings[MissingPackage].samples_by_group(),
+            answered_by=findings[SeveralModels].samples_by_group(),
             judged_by=judged_by([tally.problem for tally in scored or tallies]),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             verdict_digests=(str(totals.digest),),
@@ -412,7 +412,7 @@ def summarize(
     result = result.model_copy(update={"after_code": after_code.count(), "swe_bench": official_rate})
     if result.is_partial:
         result = result.model_copy(update={"intervals": Intervals(groups=result.intervals.groups)})
-    return result.with_caveats(find_caveats(result, problems, summary.symptoms))
+    return result.with_caveats(find_caveats(result, problems, summary.findings))
 
 
 def hardware_notes(run: RunRecord) -> list[str]:

@@ -14,8 +14,7 @@ from fractions import Fraction
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.results.caveats.finding import caveats_of_tries
-from halo_forge.results.caveats.symptoms import Symptoms
+from halo_forge.results.caveats.finding import Findings, caveats_of_tries
 from halo_forge.results.revisions import MIXED_REVISIONS
 from halo_forge.results.schema import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.summary import Totals
@@ -145,11 +144,11 @@ def with_tries(
     """Add the later tries in `judged` (see `tries_of`) to `result`, which covers the first tries."""
     by_id = {problem.id: problem for problem in problems}
     tallies: dict[int, _TryTally] = defaultdict(_TryTally)
-    symptoms = Symptoms()
+    findings = Findings()
     for number, retry in judged:
         if number > 1:
             tallies[number].add(retry)
-            symptoms.add(by_id[retry.sample.problem_id], retry.sample, retry.verdict)
+            findings.add(by_id[retry.sample.problem_id], retry.sample, retry.verdict)
 
     later_tries = {}
     failed = result.samples.total - result.samples.passed  # in the previous try, so they should all get the next one
@@ -183,4 +182,4 @@ def with_tries(
         }
     )
     first_caveats = (caveat for caveat in result.caveats if caveat.kind != MIXED_REVISIONS)  # checked again below
-    return result.with_caveats([*first_caveats, *caveats_of_tries(result, symptoms)])
+    return result.with_caveats([*first_caveats, *caveats_of_tries(result, findings)])

@@ -24,7 +24,7 @@ from halo_forge.errors import (
     stop_if_cancelled,
 )
 from halo_forge.problems.task_edits import dropped_tasks
-from halo_forge.results.caveats.finding import MORE_TIME_ADVICE
+from halo_forge.results.caveats.missing_work import MORE_TIME_ADVICE
 from halo_forge.results.schema import CountedBeginning, Result
 from halo_forge.results.summary import summarize
 from halo_forge.runs.fields import parse_metrics

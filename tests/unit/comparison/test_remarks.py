@@ -9,7 +9,7 @@ import pytest
 from halo_forge.comparison.checks import obstacles, remarks, setting_differences, token_limits
 from halo_forge.comparison.entry import side_by_side
 from halo_forge.errors import UserError
-from halo_forge.results.caveats.finding import VISIBLE_TESTS
+from halo_forge.results.caveats.tests import VISIBLE_TESTS
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.types import Caveat

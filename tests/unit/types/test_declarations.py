@@ -70,7 +70,7 @@ def test_a_judge_server_gets_the_fields_that_are_declared_for_it() -> None:
 
 def kinds_in(file: Path) -> Iterator[str]:
     """The kinds that a module gives to a new caveat, as a text or as one of its constants."""
-    if not re.search(r"Caveat\(|Finding\(", text := file.read_text()):
+    if not re.search(r"[Cc]aveat\(|Finding\(", text := file.read_text()):
         return
 
     tree = ast.parse(text)
@@ -78,7 +78,7 @@ def kinds_in(file: Path) -> Iterator[str]:
     for call in ast.walk(tree):
         if isinstance(call, ast.Call) and call.args:
             kind = constants.get(ast.unparse(call.args[0]), call.args[0])
-            makes_caveat = ast.unparse(call.func) in ("Caveat", "FileFinding", "_on_samples", "run.problem_caveat")
+            makes_caveat = ast.unparse(call.func).endswith(("Caveat", "FileFinding", ".caveat", ".problem_caveat"))
             if makes_caveat and isinstance(kind, ast.Constant):
                 yield str(kind.value).removesuffix(LATER)
 

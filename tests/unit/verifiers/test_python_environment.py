@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import JudgeError, ToolchainError
-from halo_forge.results.caveats.symptoms import Symptoms
+from halo_forge.results.caveats.finding import Findings
+from halo_forge.results.caveats.machine import MissingPackage
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.types import Case, Framework, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import JudgeContext
@@ -182,9 +183,9 @@ def test_a_package_that_a_library_imports_late_is_missing(
         judge(sandbox, interpreter, DOUBLES, tests=f"{saves}assert f(1) == 2\nsave()", in_process=in_process)
     source = f"{saves}def f():\n    save()"
     verdict = judge(sandbox, interpreter, source, tests="assert f() is None", in_process=in_process)
-    symptoms = Symptoms()
-    symptoms.add(Problem("p", "", Language.PYTHON), Sample("p", 0, source), verdict)
-    assert list(symptoms.missing_modules) == ["openpyxl"], verdict.detail
+    findings = Findings()
+    findings.add(Problem("p", "", Language.PYTHON), Sample("p", 0, source), verdict)
+    assert list(findings[MissingPackage].groups) == ["openpyxl"], verdict.detail
 
 
 def test_a_wrong_result_that_the_tests_import_is_no_missing_package(sandbox: Sandbox, interpreter: Interpreter) -> None:

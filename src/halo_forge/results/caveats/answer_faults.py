@@ -1,6 +1,6 @@
 """Recognises answer faults, such as empty or looping answers, which point to a wrong prompt or wrong settings.
 
-Every model writes a few such answers, so `results.caveats.finding` reports a fault only if many samples have it.
+Every model writes a few such answers, so `results.caveats.answers` reports a fault only if many samples have it.
 The checks run on every failed sample, so they are cheap patterns, and report nothing when in doubt.
 """
 
@@ -19,16 +19,7 @@ from halo_forge.answers.protocols import PROTOCOLS
 from halo_forge.errors import option_of
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
-from halo_forge.types import (
-    FinishReason,
-    Outcome,
-    Problem,
-    PromptStyle,
-    Sample,
-    SampleForm,
-    TestStyle,
-    Verdict,
-)
+from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, TestStyle, Verdict
 from halo_forge.types.languages import Language
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 

@@ -11,7 +11,8 @@ from itertools import chain
 from halo_forge.answers.extract import with_answer_language
 from halo_forge.errors import option_of
 from halo_forge.results.caveats.answer_faults import is_code_cut
-from halo_forge.results.caveats.symptoms import Affected, by_frequency, may_lack_package
+from halo_forge.results.caveats.base import Affected, by_frequency
+from halo_forge.results.caveats.machine import may_lack_package
 from halo_forge.results.schema import CommonFailure
 from halo_forge.types import Anomaly, FinishReason, Language, Match, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE

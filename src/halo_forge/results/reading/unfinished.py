@@ -167,7 +167,7 @@ class RunWatch:
         if not self._knows_tests:  # only the pending file says which problems have tests
             result = result.model_copy(update={"judged_by": None})
         no_problems = ProblemSet(name="", source="", problems=())  # their tests are known only in part
-        result = result.with_caveats(find_caveats(result, no_problems, summary.symptoms))
+        result = result.with_caveats(find_caveats(result, no_problems, summary.findings))
         if result.max_tries > 1 and self.files.tries.exists():
             with self._reading(), contextlib.suppress(SampleFileError):  # a damaged line, which resuming drops
                 result = with_tries(result, self._problems.values(), tries_of(result, self.files), pending.prices)

@@ -1,0 +1,137 @@
+"""The caveats about samples or verdicts that are missing, or that come from another judge."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from halo_forge.errors import HOW_TO_RESUME, pluralise
+from halo_forge.metrics import mean_pass_at_k
+from halo_forge.results.caveats.base import Check, Judged, JudgedRun, listed_ids
+from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, rejudging_option
+from halo_forge.results.schema import CountedBeginning, Result, RunState
+from halo_forge.store.order import MIN_PROBLEMS
+from halo_forge.types import Caveat
+from halo_forge.types.verdict import ErrorCause
+
+MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time again"
+_MAX_REASON_CHARS = 200
+
+
+class Unfinished(Check):
+    def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
+        result = run.result
+        if (progress := result.unfinished) is None:
+            return
+        what = f"UNFINISHED ({progress})"
+        if result.beginning is not None:
+            what += f": {_counted_part(result, result.beginning)}"
+        elif progress.judged == progress.wanted:
+            what += ": later tries may be missing" if result.max_tries > 1 else ": the result is not written yet"
+        elif result.samples.total:
+            bias = "short episodes finish first" if result.agent else "the samples that finish first are not typical"
+            what += f": {bias}, so the rates so far may mislead"
+            if progress.wanted:
+                lowest = result.samples.passed / progress.wanted
+                highest = lowest + (result.missing + result.unscored) / progress.wanted
+                what += f"; in the end, between {lowest:.1%} and {highest:.1%} will have passed"
+        advice = HOW_TO_RESUME if progress.state is RunState.STOPPED else ""
+        yield Caveat("unfinished", what, advice, samples=None if progress.wanted is None else result.missing)
+
+
+class Incomplete(Check):
+    def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
+        result = run.result
+        if not (missing := result.missing) or result.unfinished is not None:
+            return
+        covered = f"these numbers cover only the other samples{_worst_case_suffix(run)}"
+        if result.beginning is not None:
+            covered = _counted_part(result, result.beginning)
+
+        if not result.ended_at_time_limit:
+            what = f"NOT COMPLETE: {pluralise(missing, 'sample is', 'samples are')} missing; {covered}"
+            yield Caveat("incomplete", what, HOW_TO_RESUME, samples=missing)
+        elif result.total:
+            yield Caveat("time_limit", f"--max-time is over; {covered}", MORE_TIME_ADVICE)
+        else:
+            what = f"NO SCORE: --max-time is over, and a score needs the answers to the first {MIN_PROBLEMS} problems"
+            yield Caveat("too_few_answers", what, MORE_TIME_ADVICE)
+
+
+def _counted_part(result: Result, beginning: CountedBeginning) -> str:
+    text = f"the score rests on {result.total} of {pluralise(beginning.set_size, 'problem')}"
+    if result.total == beginning.set_size:
+        text = f"the score rests on all problems, with {pluralise(result.samples.total, 'sample')}"
+    else:
+        text += ", taken in random order"
+    later = pluralise(beginning.kept, "later answer counts", "later answers count")
+    return f"{text} ({later} once the slower ones have ended)" if beginning.kept else text
+
+
+class NotJudged(Check):
+    def __init__(self) -> None:
+        super().__init__()
+        self._reason = ""
+
+    def note_unscored(self, judged: Judged) -> None:
+        self.affected.add(judged.sample)
+        reason = judged.verdict.detail.strip().partition("\n")[0][:_MAX_REASON_CHARS]
+        self._reason = min(reason, self._reason or reason)  # whatever the order of judging
+
+    def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
+        if unscored := run.result.unscored:
+            what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes such samples"
+            what += "" if run.result.missing else _worst_case_suffix(run)
+            advice = "their lines in the file of samples say why"
+            if self._reason:
+                advice = f"the reason for one of them: {self._reason.rstrip('.')}"
+            yield Caveat("not_judged", what, advice, len(self.affected.problems) or None, unscored)
+
+
+def _worst_case_suffix(run: JudgedRun) -> str:
+    rate = run.result.worst_case_pass_at_1
+    return "" if rate is None else f" (pass@1 is {rate:.1%} if all samples without a verdict fail)"
+
+
+class NeedsOneProcess(Check):
+    def note_unscored(self, judged: Judged) -> None:
+        if judged.verdict.cause is ErrorCause.NEEDS_ONE_PROCESS:
+            self.affected.add(judged.sample)
+
+    def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
+        if (affected := self.affected).samples:
+            what = (
+                f"{pluralise(affected.samples, 'sample')} passed only in the process of the tests "
+                f"({listed_ids(sorted(affected.problems))}) and got no verdict, while failures count, so the score may "
+                "be too low"
+            )
+            yield affected.caveat("needs_one_process", what, 'set "in_process": true for these problems')
+
+
+class TriesWithoutVerdict(Check):
+    def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
+        result = run.result
+        estimate_note = "the rate after tries assumes that such tries pass as often as the others"
+        if result.pass_after_tries[result.max_tries] is None:
+            estimate_note = "there is no rate after tries without them"
+        counts = [(count.n, count.passed_within(result.max_tries)) for count in (result.problems or {}).values()]
+        if (worst_rate := mean_pass_at_k(counts, 1).value) is not None:
+            estimate_note += f" (it is {worst_rate:.1%} if they all fail)"
+        if (missing := result.total_missing - result.missing) and result.unfinished is None:
+            what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimate_note}"
+            yield Caveat("incomplete_later", what, HOW_TO_RESUME, samples=missing)
+        if unscored := result.total_unscored - result.unscored:
+            what = f"{pluralise(unscored, 'later try', 'later tries')} could not be judged; {estimate_note}"
+            advice = "their lines in the folder of tries say why"
+            yield run.counts_of(NotJudged).affected.caveat("not_judged_later", what, advice)
+
+
+class MixedRevisions(Check):
+    def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
+        if len(run.result.judge_revisions) > 1:
+            what = f"the verdicts come from {describe_judges(run.result)}, which may judge the same answer differently"
+            advice = f"repeat the command that judged them with {rejudging_option(run.result)}"
+            if run.record.is_generated:
+                advice += ", or give the samples to benchmark score"  # a training has no --rejudge
+            elif not run.record.samples_file:  # only lines were read, and --fresh may generate them again
+                advice = "give the samples to benchmark score"
+            yield Caveat(MIXED_REVISIONS, what, advice, run.result.total, run.result.samples.total)
