@@ -19,13 +19,14 @@ from halo_forge.comparison.cut_answers import extremes
 from halo_forge.comparison.effort import with_effort
 from halo_forge.comparison.failed_by_all import failed_by_all, failed_by_all_note
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
-from halo_forge.comparison.lost_samples import asked_problems, lost_clause, lost_extremes
+from halo_forge.comparison.lost_samples import asked_problems, has_lost, lost_clause, lost_extremes, with_lost
 from halo_forge.comparison.power import differing, fewest_differing, power
 from halo_forge.comparison.statistics import by_group, difference, holm, score_gaps, widen_interval
 from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
 from halo_forge.results.caveats.finding import caveats_of
+from halo_forge.results.other_tools.trials import ImportedResult
 from halo_forge.results.revisions import other_revision
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.stages import is_greedy
@@ -57,10 +58,14 @@ def build_comparison(
     """
     ids = common_problems(results)
     tries = min(result.max_tries for result in results)
-    rows = tuple(_row(result, ids, ks, metrics, other_revision(result, results)) for result in results)
+    asked = asked_problems(results)
+    rows = tuple(
+        _with_ranges(_row(result, ids, ks, metrics, other_revision(result, results)), asked) for result in results
+    )
     if tries != 1:
         rows = tuple(_with_first_and_last_try(row, ids, tries) for row in rows)
-    categories = _categories(results, ids, ks[0])
+    has_all_scores = not any(row.pass_at_k[ks[0]].is_only_range for row in rows)
+    categories = _categories(results, ids, ks[0]) if has_all_scores else ()
     if any(result.is_partial for result in results):
         # The problems that are judged first are not a random sample, which an interval assumes.
         rows = tuple(map(_without_intervals, rows))
@@ -69,7 +74,8 @@ def build_comparison(
 
     best, notes = None, []
     if len(results) > _MAX_RESULTS_WITH_ALL_PAIRS and not all_pairs:
-        best = max(rows, key=lambda row: (bool(row.samples), round(row.pass_at_k[ks[0]].value or 0, 12))).result.name
+        scores = {row.result.name: round(row.pass_at_k[ks[0]].value_or_lowest or 0, 12) for row in rows}
+        best = max(rows, key=lambda row: (bool(row.samples), scores[row.result.name])).result.name
         notes.append("with so many results, only the pairs with the baseline or the best result are listed")
     return Comparison(
         ks=tuple(ks),
@@ -201,6 +207,22 @@ def _row(
     )
 
 
+def _with_ranges(row: Row, asked: Sequence[str]) -> Row:
+    """A row with the range of each pass@k, if samples are lost. Another tool's lost trials count as failures there."""
+    result = row.result
+    if result.problems is None or isinstance(result, ImportedResult) or not has_lost(result, asked):
+        return row
+
+    extremes = [sample_counts(with_lost(result, asked, passed=passed), asked) for passed in (False, True)]
+    scores = {
+        k: score.within(*(mean_pass_at_k(counts, k).value for counts in extremes)) for k, score in row.pass_at_k.items()
+    }
+    if not next(iter(scores.values())).is_only_range:
+        return replace(row, pass_at_k=scores)
+    metrics = {name: rate.without_value() for name, rate in row.metrics.items()}
+    return replace(row, pass_at_k=scores, pass_rate=row.pass_rate.without_value(), metrics=metrics)
+
+
 def _score(result: Result, ids: Sequence[str], k: int) -> Estimate:
     """Mean pass@k on the problems `ids`, with the number of samples that were really judged."""
     score = mean_pass_at_k(sample_counts(result, ids), k, result.groups_of(ids))
@@ -237,6 +259,8 @@ def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
     rate = mean_pass_at_k([counts[name] for name in ids] if counts else [], 1, row.result.groups_of(ids))
     if row.result.problems is None:  # the file has only totals
         rate = replace(rate, value=row.result.pass_after_tries.get(tries))
+    if any(score.is_only_range for score in row.pass_at_k.values()):
+        rate = rate.without_value()
     return replace(row, metrics={measure_name(1, tries): replace(rate, samples=row.samples or 0), **row.metrics})
 
 

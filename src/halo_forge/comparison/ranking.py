@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Mapping, Sequence
+from statistics import fmean
 
 import numpy as np
 
@@ -12,9 +13,10 @@ from halo_forge.comparison.checks import common_problems
 from halo_forge.comparison.cut_answers import extremes
 from halo_forge.comparison.lost_samples import asked_problems, with_lost
 from halo_forge.comparison.selection import Scores, is_above_0, level, winners_against
-from halo_forge.comparison.types import ROUNDING, Comparison, Place
+from halo_forge.comparison.types import ROUNDING, Comparison, Place, Row
 from halo_forge.metrics import mean_over_sets, pass_at_k
 from halo_forge.results.schema import Result
+from halo_forge.types import Estimate
 
 
 def rank(benchmarks: Sequence[Comparison]) -> dict[str, Place]:
@@ -29,18 +31,28 @@ def rank(benchmarks: Sequence[Comparison]) -> dict[str, Place]:
     if len(benchmarks) == 1:
         means = {name: columns[0][name].pass_at_k[problems.k] for name in names}
     else:
-        means = {name: mean_over_sets(problems.counts(results[name]), problems.k, problems.units) for name in names}
+        means = {name: _mean(problems, results[name], [column[name] for column in columns]) for name in names}
     is_one_pair = len(benchmarks) == 1 and len(names) == 2
     beaten_by = (
         _verdict_of_pair(benchmarks[0]) if is_one_pair else _beaten(results, _Problems(benchmarks, asked_problems))
     )
 
-    keys = {name: -round(mean.value or 0.0, 12) for name, mean in means.items()}  # ties may differ by rounding errors
+    keys = {name: -round(mean.value_or_lowest or 0.0, 12) for name, mean in means.items()}  # without rounding errors
     ordered = sorted(keys.values())
     return {
         name: Place(bisect_left(ordered, keys[name]) + 1, means[name], beaten_by.get(name))
         for name in sorted(names, key=keys.__getitem__)
     }
+
+
+def _mean(problems: _Problems, results: Sequence[Result], rows: Sequence[Row]) -> Estimate:
+    """A model's mean over the benchmarks, with its range if samples are lost."""
+    mean = mean_over_sets(problems.counts(results), problems.k, problems.units)
+    scores = [row.pass_at_k[problems.k] for row in rows]
+    if not any(score.range for score in scores):
+        return mean
+    ranges = [score.range or (score.value or 0.0, score.value or 0.0) for score in scores]
+    return mean.within(*map(fmean, zip(*ranges, strict=True)))
 
 
 def sensitive_models(

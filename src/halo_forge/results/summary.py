@@ -44,7 +44,7 @@ from halo_forge.store.pending import ProblemFacts
 from halo_forge.store.record import RunRecord
 from halo_forge.types import UNCATEGORIZED, Anomaly, FinishReason, JSONObject, Outcome, Prices, Problem, Verdict
 from halo_forge.types.episode import LIMIT_ENDINGS, Ending, Episode
-from halo_forge.types.figures import ONLY_STATED_COSTS
+from halo_forge.types.figures import ONLY_STATED_COSTS, is_wide
 from halo_forge.types.usage import NO_TOKENS, Latency, Usage
 from halo_forge.types.verdict import ErrorCause
 
@@ -60,7 +60,7 @@ class _Tally:
     repeats: int = 0
     bad_edits: int = 0
     unscored: int = 0
-    unanswered: int = 0
+    surely_lost: int = 0  # unscored samples for which the problem is known not to be at fault
     with_unusable_tests: int = 0
     first_index: float = math.inf  # of the samples with a verdict
     first_passed: bool = False
@@ -73,7 +73,7 @@ class _Tally:
     def add(self, verdict: Verdict, *, is_answered: bool) -> None:
         if verdict.outcome is Outcome.JUDGE_ERROR:
             self.unscored += 1
-            self.unanswered += not is_answered
+            self.surely_lost += not is_answered or (verdict.cause is not None and verdict.cause.depends_on_answer)
             self.with_unusable_tests += verdict.cause is ErrorCause.UNUSABLE_TESTS
             self.first_unscored_index = min(self.first_unscored_index, verdict.index)
             return
@@ -88,7 +88,7 @@ class _Tally:
     @property
     def lost(self) -> int:
         """The unscored samples that could have had a verdict. If the judge gave none, the problem may be at fault."""
-        return self.unscored - self.with_unusable_tests if self.n else self.unanswered
+        return self.unscored - self.with_unusable_tests if self.n else self.surely_lost
 
     def count(self, cut: int, prices: Prices | None) -> ProblemCount:
         usage, cost = self.usage, (prices or ONLY_STATED_COSTS).cost(self.usage)
@@ -294,8 +294,12 @@ class Summary:
         compile_rate = mean_rate([(tally.n, tally.compiled) for tally in scored], groups)
         edits = {tally.problem.id: (tally.n, tally.bad_edits) for tally in scored if tally.problem.is_tree}
         bad_edits = mean_rate(list(edits.values()), group_names(problems, edits) if has_groups else None)
-        pass_at_k = {k: mean_pass_at_k(counts, k, groups) for k in ks}
+        ranges = _ranges(tallies, sorted({1, *ks}))
+        pass_at_k = {k: mean_pass_at_k(counts, k, groups).within(*ranges.get(k, (None, None))) for k in ks}
         extra_metrics = {metric.name: metric.mean(counts, groups) for metric in metrics}
+        if ranges and is_wide(*ranges[1]):
+            pass_rate = pass_rate.without_value()
+            extra_metrics = {name: estimate.without_value() for name, estimate in extra_metrics.items()}
 
         solved = sum(tally.passed > 0 for tally in scored)
         thinking_cut = findings[OnlyReasoning].affected.samples + findings[OnlyReasoning].in_full_context
@@ -309,6 +313,7 @@ class Summary:
             passed=sum(tally.first_passed for tally in scored),
             pass_rate=pass_rate.value,
             pass_at_k={k: estimate.value for k, estimate in pass_at_k.items()},
+            pass_at_k_range=ranges,
             by_category=_by_category(scored),
             timing=Timing(
                 generation_time=spans.generation_s,
@@ -424,6 +429,18 @@ def hardware_notes(run: RunRecord) -> list[str]:
     if run.cluster:
         notes.append("other machines judged, and their hardware is in no figure")
     return notes
+
+
+def _ranges(tallies: Sequence[_Tally], ks: Sequence[int]) -> dict[int, tuple[float, float]]:
+    """pass@k if all lost samples had failed, and if all had passed; empty if none is lost."""
+    if not any(tally.lost for tally in tallies):
+        return {}
+    asked = [tally for tally in tallies if tally.n or tally.lost]
+    all_failed = [(tally.n + tally.lost, tally.passed) for tally in asked]
+    all_passed = [(tally.n + tally.lost, tally.passed + tally.lost) for tally in asked]
+
+    extremes = {k: (mean_pass_at_k(all_failed, k).value, mean_pass_at_k(all_passed, k).value) for k in ks}
+    return {k: (low, high) for k, (low, high) in extremes.items() if low is not None and high is not None}
 
 
 def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_each: int | None) -> float | None:

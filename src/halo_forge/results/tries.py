@@ -166,6 +166,8 @@ def with_tries(
     for number in (1, *later_tries):
         counts_so_far = counts_after(counts, number) or {}
         rates[number] = mean_pass_at_k(list(counts_so_far.values()), 1, result.groups_of(counts_so_far))
+    if result.has_only_range:  # a lost first try gets no later one
+        rates = {number: rate.without_value() for number, rate in rates.items()}
     is_partial = result.is_partial or any(later.missing for later in later_tries.values())
     bounds = {number: None if is_partial else rate.bounds for number, rate in rates.items()}
 

@@ -477,7 +477,7 @@ def test_the_cause_in_a_line_of_an_earlier_release_is_read_from_its_detail() -> 
 
 def test_a_single_sample_without_a_verdict_is_not_called_them() -> None:
     (caveat,) = result([*all_right(), judged(PROBLEMS[0], 2, Outcome.JUDGE_ERROR)]).caveats
-    assert caveat.what.startswith("1 sample could not be judged, and no rate includes such samples (")
+    assert caveat.what.startswith("1 sample could not be judged, and no rate includes such samples; ")
 
 
 def test_a_problem_that_is_in_the_rates_is_not_said_to_be_unjudged() -> None:

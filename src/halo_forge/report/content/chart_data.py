@@ -34,7 +34,9 @@ def curves(comparison: Comparison) -> list[Curve]:
     all_curves = []
     for row in comparison.rows:
         problems = first_try(row.result).problems
-        if problems is None:
+        if row.pass_at_k[comparison.k].is_only_range:
+            points = {}
+        elif problems is None:
             stored_rates = {k: v for k, v in sorted(row.result.pass_at_k.items()) if v is not None}
             points = {k: Estimate(value, None, None, row.total or 0, 0) for k, value in stored_rates.items()}
         else:

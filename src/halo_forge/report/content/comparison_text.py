@@ -211,7 +211,7 @@ def _too_few_problems(pair: Pair) -> str | None:
 
 
 def _score(row: Row, k: int) -> float:
-    value = row.pass_at_k[k].value
+    value = row.pass_at_k[k].value_or_lowest
     return -1.0 if value is None else round(value, 12)  # an unknown score ranks last
 
 
@@ -382,7 +382,7 @@ def pass_at_k_cell(row: Row, k: int) -> Cell:
     """pass@k with its interval, or why it is unknown."""
     if row.result.is_partial:
         return Cell(format_percent(row.pass_at_k[k]), "unfinished", rate=row.pass_at_k[k])
-    if row.pass_at_k[k].value is None and row.samples:
+    if row.pass_at_k[k].value_or_lowest is None and row.samples:
         return Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem")
     return rate_cell(row.pass_at_k[k])
 
@@ -397,6 +397,8 @@ def rank_cell(place: Place | None) -> Cell:
 
 def rate_cell(estimate: Estimate) -> Cell:
     """A rate with its interval."""
+    if estimate.is_only_range:
+        return Cell(format_percent(estimate), "verdicts are missing")
     interval = format_interval(estimate) if estimate.low is not None else ""
     return Cell(format_percent(estimate), interval, number=estimate.value, rate=estimate)
 

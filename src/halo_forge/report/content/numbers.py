@@ -45,7 +45,9 @@ def format_count(count: int) -> str:
 
 
 def format_percent(estimate: Estimate) -> str:
-    """A rate as a percentage, such as ``43.1%``; ``n/a`` if it is undefined."""
+    """A rate as a percentage, such as ``43.1%``, or as its range if it has no single value; else ``n/a``."""
+    if estimate.value is None and estimate.range is not None:
+        return " to ".join(f"{100 * rate:.1f}%" for rate in estimate.range)
     return "n/a" if estimate.value is None else f"{100 * estimate.value:.1f}%"
 
 

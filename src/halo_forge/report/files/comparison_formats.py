@@ -166,7 +166,8 @@ def _effort(change: EffortChange) -> JSONObject:
 
 def _rate(estimate: Estimate) -> JSONObject:
     """A rate with its interval."""
-    return {"value": estimate.value, "interval": _bounds(estimate.low, estimate.high)}
+    rate = {"value": estimate.value, "interval": _bounds(estimate.low, estimate.high)}
+    return rate if estimate.range is None else rate | {"range": list(estimate.range)}
 
 
 def _bounds(low: float | None, high: float | None) -> list[float] | None:

@@ -253,12 +253,12 @@ def _figures(row: Row) -> Iterator[tuple[str, Cell]]:
     """The main figures of one result. The rates become bars, and the others tiles."""
     if (own := own_score(row.result)) is not None:
         yield OWN_SCORE, rate_cell(replace(NO_ESTIMATE, value=own))
-    known = {k: estimate for k, estimate in row.pass_at_k.items() if estimate.value is not None}
+    known = {k: estimate for k, estimate in row.pass_at_k.items() if estimate.value_or_lowest is not None}
     only_first = list(row.pass_at_k.items())[:1]  # if no pass@k is known, one tile says why
     for k, estimate in known.items() or only_first:
         unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem" if row.total != 0 else "no verdict yet")
         title = f"pass@{k} so far" if row.result.is_partial else f"pass@{k}"
-        yield title, unknown if estimate.value is None else rate_cell(estimate)
+        yield title, unknown if estimate.value_or_lowest is None else rate_cell(estimate)
     yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
     result = first_try(row.result)
     if (official := result.swe_bench) is not None and official.official_rate is not None:

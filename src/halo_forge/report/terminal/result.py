@@ -177,6 +177,7 @@ def _rate_table(result: Result, has_own_ks: bool) -> Table:
         # No requested k has enough samples, so show pass@1 instead of no score at all.
         counts = [(count.n, count.c) for count in result.problems.values()]
         pass_at_1 = mean_pass_at_k(counts, 1, result.groups_of(result.problems))
+        pass_at_1 = pass_at_1.within(*result.pass_at_k_range.get(1, (None, None)))
         pass_at_1 = replace(pass_at_1, low=None, high=None) if result.is_partial else pass_at_1
         table.add_row(*_rate_row("pass@1", 1, pass_at_1, f"chance that a sample {passes}"))
     for k, value in result.pass_at_k.items():
@@ -184,7 +185,7 @@ def _rate_table(result: Result, has_own_ks: bool) -> Table:
             continue
         subject = "a sample" if k == 1 else f"at least one of {k} samples"
         table.add_row(*_rate_row(f"pass@{k}", k, rates[f"pass@{k}"], f"chance that {subject} {passes}"))
-    for name in result.metrics:
+    for name in () if result.has_only_range else result.metrics:
         metric = Metric.parse(name)
         table.add_row(*_rate_row(name, metric.k, rates[name], metric.meaning.format(right=passes)))
     solved, meaning = (
@@ -253,7 +254,9 @@ def _facts(result: Result) -> Iterator[RenderableType]:
 
 
 def _rate_row(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text, Text, str, str]:
-    if estimate.value is None:
+    if estimate.is_only_range:
+        description = "no single score: from all lost samples failing to all passing"
+    elif estimate.value is None:
         description = "no sample was judged" if k == 1 else f"needs {k} samples a problem"
     return Text(name, "bold"), Text(format_percent(estimate), "bold"), format_interval(estimate), description
 

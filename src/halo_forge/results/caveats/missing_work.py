@@ -80,11 +80,18 @@ class NotJudged(Check):
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if unscored := run.result.unscored:
             what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes such samples"
-            what += "" if run.result.missing else _worst_case_suffix(run)
+            what += _range_suffix(run.result) or ("" if run.result.missing else _worst_case_suffix(run))
             advice = "their lines in the file of samples say why"
             if self._reason:
                 advice = f"the reason for one of them: {self._reason.rstrip('.')}"
             yield Caveat("not_judged", what, advice, len(self.affected.problems) or None, unscored)
+
+
+def _range_suffix(result: Result) -> str:
+    if (extremes := result.pass_at_k_range.get(1)) is None:
+        return ""
+    no_score = ", so there is NO SINGLE SCORE" if result.has_only_range else ""
+    return f"; pass@1 is between {extremes[0]:.1%} if they all failed and {extremes[1]:.1%} if all passed{no_score}"
 
 
 def _worst_case_suffix(run: JudgedRun) -> str:
@@ -101,8 +108,7 @@ class NeedsOneProcess(Check):
         if (affected := self.affected).samples:
             what = (
                 f"{pluralise(affected.samples, 'sample')} passed only in the process of the tests "
-                f"({listed_ids(sorted(affected.problems))}) and got no verdict, while failures count, so the score may "
-                "be too low"
+                f"({listed_ids(sorted(affected.problems))}) and got no verdict"
             )
             yield affected.caveat("needs_one_process", what, 'set "in_process": true for these problems')
 

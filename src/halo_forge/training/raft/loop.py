@@ -487,7 +487,10 @@ def choose(cycles: Cycles, up_to: int) -> int:
     def rank(number: int) -> tuple[float, float, int]:
         """Sort key: pass@1, then the compile rate, which is more informative if hardly anything passes."""
         data = json.loads(cycles.paths.cycle(number).dev.read_bytes())
-        return float(data["pass_at_k"]["1"]), float(data["compile_rate"]), number
+        score = data["pass_at_k"]["1"]
+        if score is None:  # it has only a range, and lost samples must not favour a cycle
+            score = data["pass_at_k_range"]["1"][0]
+        return float(score), float(data["compile_rate"]), number
 
     return max(range(1, up_to + 1), key=rank)
 

@@ -113,7 +113,8 @@ def sampling_figures(path: Path) -> JSONObject:
         return _as_json(mean_rate(list(counts.values()), result.groups_of(counts)))
 
     def pass_at(k: int, counts: Counts) -> JSONObject:
-        return _as_json(mean_pass_at_k(list(counts.values()), k, result.groups_of(counts)))
+        score = mean_pass_at_k(list(counts.values()), k, result.groups_of(counts))
+        return _as_json(score.without_value() if result.has_only_range else score)
 
     figures = {
         "problems": len(passed),
