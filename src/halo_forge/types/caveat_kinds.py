@@ -17,6 +17,7 @@ class Severity(IntEnum):
     FAULT = 0  # the number is wrong or incomplete
     WARNING = 1  # the number is right for these settings, but other settings may change it
     NOTE = 2  # the number is right within a point, or a pass proves less than a reader may assume
+    HINT = 3  # the number is right and the failures are the model's, but they may point to a mistake in the set-up
 
 
 class Merge(Enum):
@@ -46,7 +47,7 @@ class CaveatKind:
     is_about_later_tries: bool = False
 
 
-_FAULT, _WARNING = CaveatKind(Severity.FAULT), CaveatKind(Severity.WARNING)
+_FAULT, _WARNING, _HINT = CaveatKind(Severity.FAULT), CaveatKind(Severity.WARNING), CaveatKind(Severity.HINT)
 
 CAVEAT_KINDS = {
     # Samples or verdicts are missing, or come from another source.
@@ -74,7 +75,7 @@ CAVEAT_KINDS = {
     "filtered": _WARNING,
     "setting_refused": _WARNING,
     "thought_anyway": _WARNING,
-    "high_temperature": _WARNING,
+    "high_temperature": _HINT,
     "identical_samples": _WARNING,
     # Limits.
     "prompt_cut": _FAULT,
@@ -86,15 +87,15 @@ CAVEAT_KINDS = {
     # The answers.
     "perhaps_drafts": _FAULT,
     "token_markers": _WARNING,
-    "empty_answers": _WARNING,
-    "repeated_prompt": _WARNING,
-    "no_body": _WARNING,
-    "looping_answers": _WARNING,
+    "empty_answers": _HINT,
+    "repeated_prompt": _HINT,
+    "no_body": _HINT,
+    "looping_answers": _HINT,
     "chat_as_completion": _WARNING,
-    "other_language": _WARNING,
-    "no_main": _WARNING,
-    "no_output": _WARNING,
-    "common_failure": _WARNING,
+    "other_language": _HINT,
+    "no_main": _HINT,
+    "no_output": _HINT,
+    "common_failure": _HINT,
     # The problems and their tests.
     "only_compiled": CaveatKind(
         Severity.NOTE, text="there are no tests, so answers were only compiled, and any that compiles passes"
@@ -131,7 +132,7 @@ CAVEAT_KINDS = {
     "agent_cost_limit": _WARNING,
     "agent_crashed": _WARNING,
     "agent_hung": _WARNING,
-    "agent_no_commands": _WARNING,
+    "agent_no_commands": _HINT,
     # Later tries. Other kinds concern them with the ending `LATER`.
     "full_feedback": CaveatKind(Severity.WARNING, is_about_later_tries=True),
     "conversation_too_long": CaveatKind(Severity.WARNING, is_about_later_tries=True),
@@ -146,3 +147,7 @@ CAVEAT_KINDS = {
 def caveat_kind(name: str) -> CaveatKind:
     """The kind of this name. An unknown one, such as that of a plug-in or a newer version, is a warning."""
     return CAVEAT_KINDS.get(name.removesuffix(LATER), _WARNING)
+
+
+def is_hint(name: str) -> bool:
+    return caveat_kind(name).severity is Severity.HINT

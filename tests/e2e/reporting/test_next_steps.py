@@ -30,7 +30,7 @@ def test_every_hint_does_what_it_says(halo: CommandLine) -> None:
     halo.write("problems.jsonl", *({**ADD, "id": f"add {n}"} for n in range(3)))
     answers = [{"problem_id": f"add {n}", "text": text} for n in range(3) for text in TEXTS]
     halo.write("answers.jsonl", *({**one, "finish_reason": "length"} for one in answers))
-    first = halo(*RUN, "-n4", "--stop", "it's", "--max-tokens=7", "--fresh", "--output", "my run.json")
+    first = halo(*RUN, "-n4", "--stop", "it's", "--max-tokens=7", "--fresh", "--output", "my run.json", "--verbose")
     assert first.status == 0, first.err
     assert first.out.count("token limit") == 1
     there = (halo.directory / "my run.samples.jsonl").read_bytes()

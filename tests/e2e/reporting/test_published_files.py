@@ -111,7 +111,7 @@ def test_the_summary_of_a_training(halo: CommandLine, request: pytest.FixtureReq
     full = ("benchmark", "full", *map(str, paths), *QUICK, "--html", str(out / "page.html"))
     answer = halo(*full, env=env, timeout=1200)
     assert answer.status == 0, answer.err
-    assert answer.err.count("plan: 7 runs, 104 samples") == answer.err.count("; tokens: ") == 1
+    assert answer.err.count("plan: 7 runs, 104 samples") == 1
     for name in ("summary.json", "baseline.json", "final.json", "page.html"):
         assert NAME not in text_of(out / name)
     assert json.loads(halo(*full, "--dry-run", "--json", env=env, timeout=300).out)["completion_tokens"] == 0

@@ -61,7 +61,7 @@ def test_a_server_is_described_and_gets_no_request_for_text(ready: CommandLine) 
 
 
 def test_it_counts_what_is_stored_and_refuses_what_the_run_would_refuse(ready: CommandLine) -> None:
-    real = ready(*SCRIPTED, "-n", "2", "--max-tokens", "512")
+    real = ready(*SCRIPTED, "-n", "2", "--max-tokens", "512", "--verbose")
     assert "plan: 8 problems, 16 samples; tokens: at most 8,192 out" in real.err
     with (ready.directory / "out/r.samples.jsonl").open("a") as samples:
         samples.write('{"problem_id": "p0", "ind')  # a real run would repair this
@@ -160,7 +160,7 @@ def test_a_decision_and_a_suite_have_one_plan_for_all_their_runs(ready: CommandL
         plan, _ = dry(ready, *command)
         assert [run["samples"] for run in plan["runs"]] == [16, 16]
         differences.append(plan["precision"][0]["smallest_difference"])
-        said = ready(*command).err
+        said = ready(*command, "--verbose").err
         assert said.count("; tokens: ") == said.count("plan: 2 runs, 32 samples; tokens: at most 1,179,648 out") == 1
         assert dry(ready, *command)[0]["completion_tokens"] == 0
     assert differences[0] < differences[1]  # the looks share the 5%

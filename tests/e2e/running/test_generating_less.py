@@ -23,7 +23,7 @@ def test_a_run_says_what_stopping_would_have_done_and_compare_notices_the_option
     run = (*RUN, "--prompts", "add.jsonl", "--samples", "2")
     assert (
         "would have saved about 49% of the tokens, and changed 1 of 2 programs (1 of them passed)"
-        in halo(*run, "-o", "whole.json").out
+        in halo(*run, "-o", "whole.json", "--verbose").out
     )
     assert "--stop-after-code" not in halo(*run, "-o", "cut.json", "--stop-after-code").out.partition("next")[0]
     assert [halo.json(name)["samples"]["passed"] for name in ("whole.json", "cut.json")] == [2, 1]

@@ -86,7 +86,7 @@ def test_the_published_command(ready: CommandLine) -> None:
     assert len(lines) == 6
     assert all(line.keys() >= FIELDS for line in lines)
     assert not (ready.directory / "results/benchmark.generated.jsonl").exists()
-    for word in ("compile rate", "pass@1", "pass@3", "math", "accepted", "results/benchmark.json"):
+    for word in ("pass@1", "pass@3", "accepted", "results/benchmark.json"):
         assert word in answer.out
 
 

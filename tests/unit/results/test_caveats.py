@@ -85,7 +85,6 @@ def test_a_clean_run_has_none() -> None:
         ("cut_off", Outcome.COMPILE_ERROR, {"text": "```cpp\nint main() {", "finish_reason": FinishReason.LENGTH}),
         ("only_reasoning", Outcome.NO_CODE, {"text": "<think>\nhm", "finish_reason": FinishReason.LENGTH}),
         ("only_reasoning", Outcome.NO_CODE, {"text": "<think>\nhm", "finish_reason": FinishReason.STOP}),
-        ("other_language", Outcome.COMPILE_ERROR, {"text": "```python\nprint(1)\n```\n```sh\npython a.py\n```"}),
         ("missing_package", Outcome.RUNTIME_ERROR, {"detail": "ModuleNotFoundError: No module named 'numpy'"}),
         ("not_judged", Outcome.JUDGE_ERROR, {}),
     ],
@@ -98,6 +97,29 @@ def test_one_sample_of_many_is_enough(kind: str, outcome: Outcome, sample: dict[
     text = shown(found)
     assert text.index("pass@1") < text.index(sentence) < text.index("outcome")
     assert caveats_of(Result.model_validate(json.loads(found.model_dump_json()))) == found.caveats
+
+
+IN_PYTHON = "```python\nprint(1)\n```\n```sh\npython a.py\n```"
+
+
+def test_advice_is_no_warning_and_is_shown_only_on_request_beside_a_good_score(monkeypatch: pytest.MonkeyPatch) -> None:
+    found = result([*all_right(), judged(PROBLEMS[3], 2, Outcome.COMPILE_ERROR, text=IN_PYTHON)])
+    assert (kinds(found), found.warnings) == ([("other_language", 1, 1)], ())
+    assert "answered in Python" not in shown(found)
+
+    monkeypatch.setenv("HALO_FORGE_VERBOSE", "1")
+    assert f"hint: {found.caveats[0]}" in shown(found)
+
+
+def test_a_score_near_0_gets_the_one_hint_that_explains_most_failures() -> None:
+    no_main = "undefined reference to `main'"
+    samples = [judged(problem, 0, Outcome.COMPILE_ERROR, text=IN_PYTHON) for problem in PROBLEMS[:6]]
+    samples += [judged(problem, 0, Outcome.COMPILE_ERROR, detail=no_main) for problem in PROBLEMS[6:]]
+    found = result(samples)
+
+    assert {"other_language", "no_main"} <= {caveat.kind for caveat in found.caveats}
+    assert shown(found).count("hint: ") == 1
+    assert "hint: 6 of 10 samples answered in Python" in shown(found)
 
 
 def test_an_answer_that_passed_was_not_harmed_by_the_token_limit() -> None:

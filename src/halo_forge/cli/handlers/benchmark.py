@@ -8,9 +8,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.verbose import is_verbose
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions, UpdateOptions
-from halo_forge.cli.handlers.hardware import explain_missing_figures
+from halo_forge.cli.handlers.hardware import explain_missing_figures, is_hardware_requested
 from halo_forge.cli.terminal import (
     as_suite_command,
     changed_command,
@@ -121,7 +122,13 @@ def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
     as_json = options.as_json or spec.output == "-"
     if options.dry_run:
         return print_plan(with_progress(dry_run, spec), as_json=as_json)
-    show = partial(_print_result, as_json=as_json, has_page=spec.html is not None, has_own_ks=spec.k is not None)
+    show = partial(
+        _print_result,
+        as_json=as_json,
+        has_page=spec.html is not None,
+        has_own_ks=spec.k is not None,
+        shows_hardware=is_hardware_requested(options.context),
+    )
     hint = HOW_TO_RESUME + ("; leave out --rejudge too, to keep the new verdicts" if spec.rejudge else "")
     with stoppable() as cancel, Display(err(), show) as display:
         result = execute(spec, display, cancel, hint=hint)
@@ -134,17 +141,24 @@ def _exit_status(result: Result) -> int:
 
 
 def _print_result(
-    result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = False, is_merged: bool = False
+    result: Result,
+    *,
+    as_json: bool,
+    has_page: bool,
+    has_own_ks: bool = False,
+    shows_hardware: bool = False,
+    is_merged: bool = False,
 ) -> None:
     console = out()
     if as_json:
         console.file.write(json.dumps(result.model_dump(mode="json"), indent=2) + "\n")
         console = err()
     console.print()
-    console.print(render(result, has_own_ks=has_own_ks), crop=False)
+    console.print(render(result, has_own_ks=has_own_ks, shows_hardware=shows_hardware), crop=False)
     console.print()
     console.print(f"result   {result.path}", soft_wrap=True)
-    console.print(f"samples  {RunFiles.of(Path(result.path)).samples}", soft_wrap=True)
+    if is_verbose():
+        console.print(f"samples  {RunFiles.of(Path(result.path)).samples}", soft_wrap=True)
     if result.later_tries and (tries := RunFiles.of(Path(result.path)).tries).exists():
         console.print(f"tries    {tries}/", soft_wrap=True)
     if result.swe_bench is not None:

@@ -17,7 +17,7 @@ _GPU_FIGURES = ("gpu_peak_memory_gb", "gpu_power_avg_w", "gpu_energy_wh")
 
 def explain_missing_figures(context: typer.Context, hardware: Hardware | None) -> None:
     """After a run, print the reason for each GPU figure that its result lacks."""
-    if not _is_requested(context):
+    if not is_hardware_requested(context):
         return
     if hardware is None:
         _print(["no measurement is stored for these samples"])
@@ -27,11 +27,11 @@ def explain_missing_figures(context: typer.Context, hardware: Hardware | None) -
 
 def explain_missing_gpu(context: typer.Context) -> None:
     """Before a training, print why no GPU can be measured."""
-    if _is_requested(context):
+    if is_hardware_requested(context):
         _print([find_devices().missing.get(DeviceKind.GPU)])
 
 
-def _is_requested(context: typer.Context | None) -> bool:
+def is_hardware_requested(context: typer.Context | None) -> bool:
     return context is not None and bool(typed_options(context.params, context).get("hardware_metrics"))
 
 

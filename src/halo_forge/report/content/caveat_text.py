@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from rich.text import Text
 
+from halo_forge._util.verbose import is_verbose
 from halo_forge.types import Caveat
-from halo_forge.types.caveat_kinds import CAVEAT_KINDS, Severity, caveat_kind
+from halo_forge.types.caveat_kinds import CAVEAT_KINDS, Severity, caveat_kind, is_hint
 from halo_forge.types.episode import Ending
 from halo_forge.types.events import WARNING_LABEL, WarningText
 
@@ -20,7 +21,9 @@ if TYPE_CHECKING:
 
 
 SMALL_SHARE = 0.01  # of the samples, so a point of pass@1
-_STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
+_NEAR_ZERO = 0.1  # the share of passing samples below which the set-up is suspect
+_STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.NOTE: "dim", Severity.HINT: "cyan"}
+_LABELS = {Severity.NOTE: "note", Severity.HINT: "hint"}
 
 
 class CaveatLine(NamedTuple):
@@ -32,7 +35,7 @@ class CaveatLine(NamedTuple):
     @property
     def label(self) -> str:
         """The word before the sentence."""
-        return "note" if self.severity is Severity.NOTE else WARNING_LABEL
+        return _LABELS.get(self.severity, WARNING_LABEL)
 
     def __str__(self) -> str:
         return f"{self.label}: {self.sentence}"
@@ -49,6 +52,19 @@ def _is_note(caveat: Caveat) -> bool:
     return caveat_kind(caveat.kind).severity is Severity.NOTE
 
 
+def _moves_score(caveat: Caveat) -> bool:
+    return not _is_note(caveat) and not is_hint(caveat.kind)
+
+
+def _shown_hints(caveats: Iterable[Caveat], result: Result | None) -> list[Caveat]:
+    """The hint that explains most failures, if the score is near 0 or unknown. ``--verbose`` shows all."""
+    hints = sorted((caveat for caveat in caveats if is_hint(caveat.kind)), key=lambda hint: -(hint.samples or 0))
+    if is_verbose():
+        return hints
+    is_near_zero = result is None or result.samples.passed <= _NEAR_ZERO * result.samples.total
+    return hints[:1] if is_near_zero else []
+
+
 def _share(caveat: Caveat, result: Result | None) -> float:
     """How far a caveat can move pass@1: the share of the samples that it concerns, or 1 if that is not known."""
     if result is None or not result.samples.total or caveat_kind(caveat.kind).is_about_whole_run:
@@ -60,7 +76,7 @@ def _share(caveat: Caveat, result: Result | None) -> float:
 
 def doubtful_share(caveats: Iterable[Caveat], result: Result) -> float:
     """How far the caveats of a result can move its pass@1 together."""
-    return min(1, sum(_share(caveat, result) for caveat in caveats if not _is_note(caveat)))
+    return min(1, sum(_share(caveat, result) for caveat in caveats if _moves_score(caveat)))
 
 
 def severity_of(caveat: Caveat, result: Result | None = None) -> Severity:
@@ -80,7 +96,8 @@ def _rank(caveat: Caveat, result: Result | None) -> tuple[float, Severity]:
 def lines_of(caveats: Iterable[Caveat], result: Result | None = None) -> list[CaveatLine]:
     """The lines for caveats of one result. The one that can move its score furthest comes first."""
     ordered = sorted(caveats, key=lambda caveat: _rank(caveat, result))
-    lines = [CaveatLine(severity_of(one, result), str(one)) for one in ordered if not _is_note(one)]
+    lines = [CaveatLine(severity_of(one, result), str(one)) for one in ordered if _moves_score(one)]
+    lines += (CaveatLine(Severity.HINT, str(hint)) for hint in _shown_hints(ordered, result))
     return [*lines, *_combined_note(ordered)]
 
 
@@ -93,12 +110,17 @@ def named_caveat_lines(
     listed, results = list(caveats), results or {}
     by_kind: dict[str, list[tuple[str, Caveat]]] = {}  # the results share a line for each kind
     for name, caveat in listed:
-        if not _is_note(caveat):
+        if _moves_score(caveat):
             by_kind.setdefault(caveat.kind, []).append((name, caveat))
 
     ranks = {kind: min(_rank(one, results.get(name)) for name, one in named) for kind, named in by_kind.items()}
     ordered = sorted(by_kind, key=ranks.__getitem__)
     lines = [CaveatLine(ranks[kind][1], sentence) for kind in ordered for sentence in caveat_lines(by_kind[kind])]
+
+    names = dict.fromkeys(name for name, caveat in listed if is_hint(caveat.kind))
+    of_each = ((name, [caveat for owner, caveat in listed if owner == name]) for name in names)
+    hints = [(name, hint) for name, own in of_each for hint in _shown_hints(own, results.get(name))]
+    lines += (CaveatLine(Severity.HINT, sentence) for sentence in caveat_lines(hints))
     return [*lines, *_combined_note([caveat for _, caveat in listed])]
 
 

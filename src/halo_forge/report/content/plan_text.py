@@ -74,7 +74,8 @@ def brief_lines(plan: DryRun) -> list[str]:
     first, *others = plan.runs
     size = f"{len(plan.runs)} runs" if others else pluralise(first.problems, "problem") + format_period(first.dates)
     cost = "" if plan.cost is None and plan.likely_cost is None else f"; {_cost_text(plan)}"
-    lines = [f"plan: {size}, {_samples_text(plan)}; tokens: {_tokens_text(plan)}{cost}"]
+    tokens = f"; tokens: {_tokens_text(plan)}" if cost or is_verbose() else ""  # a free run stays far below its bound
+    lines = [f"plan: {size}, {_samples_text(plan)}{tokens}{cost}"]
     if any(run.prices is not None and run.prices.source != "user" for run in plan.runs):
         lines += (f"plan: {text}" for text in _price_texts(plan))
     variables = (name for run in plan.runs if run.completion_tokens != 0 for name in run.engine.key_variables)
@@ -84,7 +85,8 @@ def brief_lines(plan: DryRun) -> list[str]:
         lines.append(f"plan: {format_episodes(episodes)}")
     if plan.typical is not None:
         lines.append(f"plan: typically {_typical_usage_text(plan.typical, plan)}")
-    if plan.training is None and (time := _time_text(plan)) is not None:
+    knows_time = all(run.likely_seconds is not None for run in plan.runs if run.is_local)
+    if plan.training is None and (knows_time or is_verbose()) and (time := _time_text(plan)) is not None:
         lines.append(f"plan: time: {time}")
     if plan.precision and (others or is_verbose()):
         smallest = min(plan.precision, key=lambda precision: precision.problems)

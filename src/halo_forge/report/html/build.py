@@ -363,7 +363,7 @@ def _stage_sections(comparison: Comparison) -> Iterator[Section]:
 
 
 def _pass_at_k_section(comparison: Comparison) -> Section | None:
-    lines = curves(comparison)
+    lines = [curve for curve in curves(comparison) if curve.points]
     ks = sorted({k for curve in lines for k in curve.points})
     if len(ks) < 2:  # a single pass@k is already shown at the top of the page
         return None

@@ -30,10 +30,10 @@ from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.caveats.token_limits import can_finish, has_cut_thinking, higher_limit
 from halo_forge.results.failure_facts import Fact, count_facts
 from halo_forge.results.reading.companion_files import stored_outlines
-from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
+from halo_forge.results.schema import AgentCount, Cost, Hardware, Result, Timing
 from halo_forge.results.stages import is_greedy
 from halo_forge.results.tries import solved_in_any_try
-from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Outcome
+from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Language, Outcome
 from halo_forge.types.project import NO_CHANGE
 
 OUTCOME_MEANINGS = {
@@ -57,16 +57,19 @@ OUTCOME_STYLES = dict.fromkeys(Outcome, "yellow") | {
 }
 type RerunCommand = Callable[[Mapping[str, str]], str]
 """Returns the command line that created a result, with some options changed."""
+_INTERPRETED = {language.value for language in Language if language.info.is_interpreted}
 _INTERVAL_TITLE = "95% interval"
 _BAR_WIDTH = 20  # so that the table of outcomes fits into 80 columns
+_MIN_CATEGORY_SIZE = 5  # problems, on average; the rates of smaller categories are noise
 _CUT_THRESHOLD = 0.1  # suggest a higher token limit if it cut the code of a larger share of the samples
 _AFTER_CODE_THRESHOLD = 0.15  # suggest --stop-after-code if this share of the tokens follows the code
 
 
-def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
+def render(result: Result, *, has_own_ks: bool = False, shows_hardware: bool = False) -> RenderableType:
     """The complete output, top to bottom, with everything that a new user needs.
 
-    A pass@k with too few samples is only shown if the user chose the values of k (`has_own_ks`).
+    A pass@k with too few samples is only shown if the user chose the values of k (`has_own_ks`). With
+    `shows_hardware`, the user has asked for all figures of the hardware.
     """
     caveats = caveats_of(result)
     lines = lines_of((one for one in caveats if ending_of(one) is None), result)  # the table of endings has the others
@@ -85,13 +88,13 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
         parts += _facts(result)
     if lines:
         parts += [Text(), *lines]
-    if len(result.by_category) > 1:
+    if _shows_categories(result):
         parts += [Text(), _category_table(result)]
     if result.outcomes:  # the part that `decide` draws from a stored result has none
         parts += [Text(), _outcome_table(result)]
     if review := list(review_lines([result])):
         parts += [Text(), *review]
-    parts += [Text(), *_usage_lines(result)]
+    parts += [Text(), *_usage_lines(result, shows_hardware=shows_hardware or is_verbose())]
     return Group(*parts)
 
 
@@ -122,13 +125,14 @@ def next_steps(
         doubled_steps = 2 * run.agent.max_steps
         description = f"continue {at_limit} that reached the step limit; the others are kept"
         yield description, rerun({"--max-steps": str(doubled_steps)})
-    if result.samples.passed < judged and not has_page:
+    if suggests_page := result.samples.passed < judged and not has_page:
         command = f"{program} benchmark report {shell_quote(result.path)} --html report.html"
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
     max_k = max(result.pass_at_k, default=1)
     is_cheap = not is_agent(result)  # ten times as many episodes may take weeks
     would_differ = run.is_generated and not is_greedy(result)
-    if rerun and is_cheap and would_differ and result.common_failure is None and max_k > (run.samples or 0):
+    lacks_samples = would_differ and result.common_failure is None and max_k > (run.samples or 0)
+    if rerun and is_cheap and lacks_samples and (is_verbose() or not suggests_page):
         yield f"add samples for pass@{max_k}; existing samples are reused", rerun({"--samples": str(max_k)})
     if run.problems.name == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"
@@ -167,7 +171,7 @@ def _rate_table(result: Result, has_own_ks: bool) -> Table:
     meaning = "the source parses" if result.run_record.problems.languages == ("python",) else "samples that compile"
     if result.swe_bench is not None:
         meaning = "the patch applies, and the source parses"
-    if not is_agent(result):  # an agent's compile rate mostly counts empty patches
+    if _shows_compile_rate(result):
         compiled = rates["compile_rate"]
         table.add_row("compile rate", format_percent(compiled), format_interval(compiled), meaning)
     if (rate := rates.get("bad_edit_rate")) is not None and (rate.value or is_verbose()):
@@ -200,6 +204,14 @@ def _rate_table(result: Result, has_own_ks: bool) -> Table:
         explanation = f"{official.resolved} resolved of {pluralise(official.asked, 'instance')}, judged or not"
         table.add_row("official rate", f"{official.official_rate:.1%}", "", explanation)
     return _drop_empty_columns(table, _INTERVAL_TITLE)
+
+
+def _shows_compile_rate(result: Result) -> bool:
+    if is_agent(result):  # it would mostly count empty patches
+        return False
+    languages = set(result.run_record.problems.languages or ())
+    only_parses = bool(languages) and languages <= _INTERPRETED and result.swe_bench is None
+    return is_verbose() or result.judged_by == "compile" or not only_parses
 
 
 def _has_several_samples(result: Result) -> bool:
@@ -261,6 +273,12 @@ def _rate_row(name: str, k: int, estimate: Estimate, description: str) -> tuple[
     return Text(name, "bold"), Text(format_percent(estimate), "bold"), format_interval(estimate), description
 
 
+def _shows_categories(result: Result) -> bool:
+    categories = len(result.by_category)
+    are_large = (result.total or 0) >= _MIN_CATEGORY_SIZE * categories
+    return categories > 1 and not result.has_only_range and (are_large or is_verbose())
+
+
 def _category_table(result: Result) -> Table:
     counts: dict[str, list[tuple[int, int]]] = {}
     for problem in (result.problems or {}).values():
@@ -284,20 +302,21 @@ def _outcome_table(result: Result) -> Table:
     return table
 
 
-def _usage_lines(result: Result) -> Iterator[Text]:
+def _usage_lines(result: Result, *, shows_hardware: bool) -> Iterator[Text]:
     tokens, timing = result.tokens, result.timing
     about = "about " if tokens.estimated else ""
     if tokens.completion is not None:
         speed = "" if tokens.per_second is None else f", {tokens.per_second:.0f} tokens/s"
         part = "" if result.beginning is None else " for the samples that count"
         thought = f", of them {tokens.thinking:,} of thinking" if tokens.thinking else ""
-        yield Text(f"{about}{tokens.completion:,} tokens generated{part}{thought}{speed}")
+        taken = "" if timing.generation_time is None else f" in {format_seconds(timing.generation_time)}"
+        yield Text(f"{about}{tokens.completion:,} tokens generated{part}{taken}{thought}{speed}")
     if tokens.loops:
         yield Text(f"{pluralise(tokens.loops, 'answer was', 'answers were')} ended in a loop")
     if tokens.estimated:
         closed_streams = pluralise(tokens.estimated, "stream was", "streams were")
         yield Text(f"tokens and cost are estimates: {closed_streams} closed before the server had sent its counts")
-    if (after := result.after_code) is not None and tokens.completion:
+    if (after := result.after_code) is not None and tokens.completion and is_verbose():
         share = after.tokens / tokens.completion
         changed = f"{after.other_programs:,} of {pluralise(result.generated_samples, 'program')}"
         changed += f" ({after.other_programs_passed:,} of them passed)" if after.other_programs else ""
@@ -315,6 +334,16 @@ def _usage_lines(result: Result) -> Iterator[Text]:
         yield Text(f"spent in all: {format_dollars(spending.known)}, with the answers that do not count yet")
     if (repeats := result.samples.repeats) and is_verbose():
         yield Text(f"judged once: {pluralise(repeats, 'sample')} repeated a program, and got its verdict")
+    if is_verbose() or tokens.completion is None or timing.generation_time is None:
+        yield from _time_line(timing)
+    if (hardware := result.hardware) is not None:
+        has_news = hardware.gpu_peak_memory_gb is not None or hardware.energy_wh is not None
+        yield from _hardware_lines(hardware) if shows_hardware or has_news else ()
+    if result.run_record.sandbox.tier == "unsafe":
+        yield Text("NO SANDBOX was used: these programs ran with your own rights", "bold red")
+
+
+def _time_line(timing: Timing) -> Iterator[Text]:
     phases = [
         f"{label} {format_seconds(seconds)}"
         for label, seconds in (("generating", timing.generation_time), ("judging", timing.verification_time))
@@ -326,10 +355,6 @@ def _usage_lines(result: Result) -> Iterator[Text]:
         phases.insert(0, f"loading {format_seconds(timing.load_time)}")
     if phases:
         yield Text("time: " + ", ".join(phases))
-    if result.hardware is not None:
-        yield from _hardware_lines(result.hardware)
-    if result.run_record.sandbox.tier == "unsafe":
-        yield Text("NO SANDBOX was used: these programs ran with your own rights", "bold red")
 
 
 def _cost(cost: Cost) -> str:

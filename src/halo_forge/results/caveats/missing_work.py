@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 
 from halo_forge.errors import HOW_TO_RESUME, pluralise
@@ -14,7 +15,8 @@ from halo_forge.types import Caveat
 from halo_forge.types.verdict import ErrorCause
 
 MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time again"
-_MAX_REASON_CHARS = 200
+_MAX_REASON_CHARS = 300
+_MAX_REASONS = 100  # distinct ones that are counted
 
 
 class Unfinished(Check):
@@ -70,20 +72,22 @@ def _counted_part(result: Result, beginning: CountedBeginning) -> str:
 class NotJudged(Check):
     def __init__(self) -> None:
         super().__init__()
-        self._reason = ""
+        self._reasons: Counter[str] = Counter()
 
     def note_unscored(self, judged: Judged) -> None:
         self.affected.add(judged.sample)
         reason = judged.verdict.detail.strip().partition("\n")[0][:_MAX_REASON_CHARS]
-        self._reason = min(reason, self._reason or reason)  # whatever the order of judging
+        if reason in self._reasons or len(self._reasons) < _MAX_REASONS:
+            self._reasons[reason] += 1
 
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if unscored := run.result.unscored:
             what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes such samples"
             what += _range_suffix(run.result) or ("" if run.result.missing else _worst_case_suffix(run))
             advice = "their lines in the file of samples say why"
-            if self._reason:
-                advice = f"the reason for one of them: {self._reason.rstrip('.')}"
+            if reason := min(self._reasons, key=lambda reason: (-self._reasons[reason], reason), default=""):
+                count = "one" if self._reasons[reason] == 1 else self._reasons[reason]
+                advice = f"the reason for {count} of them: {reason.rstrip('.')}"
             yield Caveat("not_judged", what, advice, len(self.affected.problems) or None, unscored)
 
 

@@ -11,7 +11,7 @@ from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings,
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompts import fim
 from halo_forge.models.prompts.chat_template import TODAY
-from halo_forge.models.prompts.prompt_style import PromptChoice
+from halo_forge.models.prompts.prompt_style import WITH_TEMPLATE, PromptChoice
 from halo_forge.models.registry import SERVER
 from halo_forge.models.remote.keys import check_keys
 from halo_forge.runs.spec import RunSpec
@@ -61,7 +61,8 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
             if settings.reasoning_effort is not None:  # it may switch thinking on or off
                 reason = f"with --reasoning-effort {settings.reasoning_effort}"
             thinking = f"; thinking is {'on' if choice.thinking else 'off'} {reason}"
-        yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
+        if thinking or choice.reason != WITH_TEMPLATE.reason or is_verbose():  # a chat model's chat is no news
+            yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
         if choice.warning is not None:
             yield Note.warning(choice.warning)
         if choice.date == TODAY:
