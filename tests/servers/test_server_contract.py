@@ -14,7 +14,7 @@ import pytest
 
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
-from halo_forge.results.caveats.token_limits import can_finish
+from halo_forge.results.caveats.limit_advice import can_finish
 from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import chat_messages
 from support.patience import LONG_S

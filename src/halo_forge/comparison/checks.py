@@ -29,8 +29,8 @@ from halo_forge.comparison.settings import (
 )
 from halo_forge.errors import first_few, pluralise, quote_path
 from halo_forge.problems.task_edits import EDITS_FILE
+from halo_forge.results.caveats.limit_advice import limit_of
 from halo_forge.results.caveats.tests import VISIBLE_TESTS
-from halo_forge.results.caveats.token_limits import limit_of
 from halo_forge.results.revisions import describe_judges
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, counts_after, first_try

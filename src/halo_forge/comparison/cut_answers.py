@@ -18,7 +18,7 @@ from halo_forge.comparison.limited_episodes import (
     unequal_limits,
 )
 from halo_forge.results.caveats.finding import caveats_of
-from halo_forge.results.caveats.token_limits import limit_of
+from halo_forge.results.caveats.limit_advice import limit_of
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.tries import first_try
 

@@ -11,10 +11,10 @@ subclass `EngineUnfit` when they are opened with a model that a different engine
 """
 
 OFFERED = """
-    base built_in controls default_sampling function gguf_export.compare gguf_export.convert gguf_export.dequantize
-    gguf_export.modelfile gguf_export.tools gguf_export.write hardware.cards hardware.gpu hardware.gpu_advice
-    hardware.layout keeping llamacpp.build llamacpp.library llamacpp.native llamacpp.options llamacpp.program
-    llamacpp.prompts messages packages preview prompts.chat_template prompts.fim prompts.prompt_style
+    base built_in controls default_sampling engine_reuse function gguf_export.compare gguf_export.convert
+    gguf_export.dequantize gguf_export.modelfile gguf_export.tools gguf_export.write hardware.cards hardware.gpu
+    hardware.gpu_advice hardware.layout llamacpp.build llamacpp.library llamacpp.native llamacpp.options
+    llamacpp.program llamacpp.prompts messages packages preview prompts.chat_template prompts.fim prompts.prompt_style
     prompts.prompt_tokenizer prompts.prompting prompts.token_healing registry remote.connecting.address
     remote.connecting.credentials remote.discovery.fingerprint remote.discovery.local_models remote.keys remote.services
     request_pool spending token_limit transformers.adapters transformers.describe transformers.load transformers.save

@@ -358,7 +358,9 @@ class _SetBuilder:
             self.ids_by_position[positional_id(record)] = problem.id
 
     def problem_set(self, name: str, origin: str, limits: Limits) -> ProblemSet:
-        from halo_forge.problems.cases.habits import with_habits_of_file  # imports pydantic, which --help does not need
+        from halo_forge.problems.cases.apps_notation import (
+            with_habits_of_file,  # imports pydantic, which --help does not need
+        )
 
         for position in counted(list(self._waiting), f"converting the problems of {name}"):
             self._add(position, *self._waiting.pop(position))

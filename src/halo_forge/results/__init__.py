@@ -15,7 +15,7 @@ from halo_forge.results.reading.companion_files import evidence_of
 from halo_forge.results.reading.find import load_results
 
 OFFERED = """
-    caveats.common_failure caveats.finding caveats.missing_work caveats.tests caveats.token_limits failure_facts
+    caveats.common_failure caveats.finding caveats.limit_advice caveats.missing_work caveats.tests failure_facts
     hardware.devices hardware.figures hardware.reserved hardware.sampler hardware.session near_misses other_tools
     other_tools.harbor other_tools.trials raft_run reading.companion_files reading.find reading.inspecting
     reading.newer_edits reading.unfinished reading.unjudged result_file revisions schema shortening stages summary

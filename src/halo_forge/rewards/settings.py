@@ -10,7 +10,7 @@ from typing import Any
 
 from halo_forge._util.text import defines_function
 from halo_forge.errors import UserError, closest, quote
-from halo_forge.problems.cases.habits import apps_readings
+from halo_forge.problems.cases.apps_notation import apps_readings
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, read_row
 from halo_forge.types import JSONObject, Problem, Verdict

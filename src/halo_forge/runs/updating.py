@@ -35,13 +35,13 @@ from halo_forge.runs.session.pipeline import with_unjudgeable
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
+from halo_forge.store.edited_tasks import progress_after_edits
 from halo_forge.store.identity import started_run
 from halo_forge.store.order import SampleOrder
 from halo_forge.store.ownership import read_document
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.resume import peek
 from halo_forge.store.run import has_texts
-from halo_forge.store.shelf import progress_after_edits
 from halo_forge.types import JSONObject, SampleKeys
 from halo_forge.types.caveat_kinds import caveat_kind
 from halo_forge.types.events import Note

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from halo_forge._util.processes.closing import Closeable
 from halo_forge.store import files as disk
+from halo_forge.store.edited_tasks import follow_edits
 from halo_forge.store.files import Appender, RunFiles
 from halo_forge.store.following import line_at
 from halo_forge.store.identity import (
@@ -60,7 +61,6 @@ from halo_forge.store.resume import (
     update_waiting,
 )
 from halo_forge.store.running import RunningLog, UnfinishedAnswers
-from halo_forge.store.shelf import follow_edits
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 

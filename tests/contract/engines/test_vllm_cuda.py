@@ -20,7 +20,7 @@ if not any(distributions(name="vllm")) or Path("/dev/nvidiactl").exists():
     pytest.skip("needs the CUDA build of vLLM, and no real driver", allow_module_level=True)
 
 pytestmark = pytest.mark.nightly
-STAND_INS = Path(__file__).parents[2] / "support" / "pretended_cuda"
+STAND_INS = Path(__file__).parents[2] / "support" / "simulated_cuda"
 # Prints the reason, and vLLM's whole log, which halo-forge otherwise deletes.
 START = """
 import sys, threading

@@ -385,7 +385,7 @@ def test_a_run_that_needed_a_reference_for_wrapped_results_resumes(monkeypatch: 
     write_lines("p.jsonl", squares(4))
     write_answers(**{one["id"]: [FUNCTION, "def f(n): return n**2"] for one in squares(4)})
     with monkeypatch.context() as earlier:
-        earlier.setattr("halo_forge.problems.cases.habits.with_habits_of_file", tuple)
+        earlier.setattr("halo_forge.problems.cases.apps_notation.with_habits_of_file", tuple)
         assert set(passes(run(samples=1)[0]).values()) == {(1, 0)}
 
     assert set(passes(run()[0]).values()) == {(2, 2)}

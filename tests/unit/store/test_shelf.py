@@ -11,8 +11,8 @@ import pytest
 
 from halo_forge.store import RunFiles, RunStore, Times
 from halo_forge.store import files as disk
+from halo_forge.store.edited_tasks import progress_after_edits
 from halo_forge.store.identity import stored_record
-from halo_forge.store.shelf import progress_after_edits
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Sample
 from halo_forge.types.episode import AgentFormat, Ending, Episode, Step

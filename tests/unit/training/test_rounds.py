@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.models.keeping import Lengths
+from halo_forge.models.engine_reuse import Lengths
 from halo_forge.runs.child import call_in_child
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec

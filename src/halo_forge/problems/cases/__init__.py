@@ -5,7 +5,7 @@ values; and its reference. If both readings remain, `halo_forge.verifiers.readin
 prompt counts only for the code in it, such as a signature, and never for its wording.
 
 `signatures` finds the function, `values` reads its arguments, `operations` reads the cases of a class, `assertions`
-reads cases that are written as code, and `habits` looks for APPS's notation in a whole file.
+reads cases that are written as code, and `apps_notation` looks for that of APPS in a whole file.
 """
 
 from __future__ import annotations

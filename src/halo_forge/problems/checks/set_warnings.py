@@ -8,7 +8,7 @@ from functools import partial
 
 from halo_forge._util.caching.facts import remembered
 from halo_forge.errors import first_few, pluralise
-from halo_forge.problems.cases.habits import apps_readings
+from halo_forge.problems.cases.apps_notation import apps_readings
 from halo_forge.problems.checks.vacuous_tests import has_vacuous_test
 from halo_forge.solvers.naming import tested_names
 from halo_forge.types import Language, Problem

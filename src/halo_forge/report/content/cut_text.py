@@ -15,7 +15,7 @@ from halo_forge.comparison.types import Comparison
 from halo_forge.errors import pluralise
 from halo_forge.host import shell_join, shell_quote
 from halo_forge.results.caveats.finding import caveats_of
-from halo_forge.results.caveats.token_limits import can_finish, higher_limit
+from halo_forge.results.caveats.limit_advice import can_finish, higher_limit
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
 from halo_forge.types.episode import LIMIT_ENDINGS, AgentFormat, Ending

@@ -48,7 +48,7 @@ from halo_forge.version import __version__
 
 _SCRIPTS = (
     *("theme", "text", "highlight", "markdown", "diff", "data", "filters", "links"),
-    *("episode", "steps", "detail", "table", "list", "sort", "refresh", "writing", "follow", "start"),
+    *("episode", "steps", "detail", "episode_table", "list", "sort", "refresh", "writing", "follow", "start"),
 )
 _RUN_LIST_SCRIPTS = ("theme", "sort", "refresh", "runs")
 

@@ -27,7 +27,7 @@ from halo_forge.report.content.numbers import (
 from halo_forge.report.content.tries_text import gain_lines
 from halo_forge.report.terminal.review import review_lines
 from halo_forge.results.caveats.finding import caveats_of
-from halo_forge.results.caveats.token_limits import can_finish, has_cut_thinking, higher_limit
+from halo_forge.results.caveats.limit_advice import can_finish, has_cut_thinking, higher_limit
 from halo_forge.results.failure_facts import Fact, count_facts
 from halo_forge.results.reading.companion_files import stored_outlines
 from halo_forge.results.schema import AgentCount, Cost, Hardware, Result, Timing

@@ -19,12 +19,12 @@ from halo_forge.runs.resuming.stored_run import StoredRun
 from halo_forge.runs.resuming.token_limit import HigherLimit, LongerContext
 from halo_forge.runs.session.costs import is_free
 from halo_forge.store import RunStore
+from halo_forge.store.edited_tasks import after_edits, progress_after_edits
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import started_run
 from halo_forge.store.record import RunRecord
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import StoredProgress
-from halo_forge.store.shelf import after_edits, progress_after_edits
 from halo_forge.types import Sample, SampleKeys
 from halo_forge.types.plan import EnginePlan, EpisodePlan, RunPlan
 

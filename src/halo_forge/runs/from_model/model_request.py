@@ -16,7 +16,7 @@ from halo_forge.models.function import FUNCTION_OWNED_SETTINGS
 from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, check_request
 from halo_forge.models.token_limit import TokenLimit
 from halo_forge.problems import ProblemSet
-from halo_forge.results.caveats.token_limits import limit_of
+from halo_forge.results.caveats.limit_advice import limit_of
 from halo_forge.runs.from_model.overlay import refuse_hidden_tests
 from halo_forge.runs.from_model.solvers import choose_solver
 from halo_forge.runs.resuming import identity

@@ -13,10 +13,10 @@ from pathlib import Path
 
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, capabilities
 from halo_forge.models.default_sampling import describe_sampling, with_model_sampling
+from halo_forge.models.engine_reuse import KEEPER
 from halo_forge.models.function import FunctionEngine
 from halo_forge.models.hardware.cards import card_count, cards_per_replica, idle_note
 from halo_forge.models.hardware.layout import EngineChoice
-from halo_forge.models.keeping import KEEPER
 from halo_forge.models.preview import users_files
 from halo_forge.models.prompts import fim
 from halo_forge.models.prompts.chat_template import TODAY

@@ -18,7 +18,7 @@ from halo_forge.errors import UserError
 from halo_forge.legacy.runs import FIRST_FORMAT
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
-from halo_forge.problems.cases.habits import apps_readings, with_apps_readings
+from halo_forge.problems.cases.apps_notation import apps_readings, with_apps_readings
 from halo_forge.problems.records.fields import is_prose
 from halo_forge.problems.records.judging import preamble_for
 from halo_forge.problems.sets.humaneval import IMPLICIT_USING

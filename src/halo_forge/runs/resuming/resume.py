@@ -6,7 +6,7 @@ A run's *identity* is its stored settings (`halo_forge.runs.resuming.identity`).
 2. Would they give the same verdicts? If not, the texts have to be judged again.
 3. Do they add problems, tools or samples? Then the identity grows. A changed problem without samples is new too.
 
-The user's edits of tasks are no difference here, because the store follows them (`halo_forge.store.shelf`).
+The user's edits of tasks are no difference here, because the store follows them (`halo_forge.store.edited_tasks`).
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from halo_forge.runs.resuming.stored_thinking import AskServer, stored_opening
 from halo_forge.runs.resuming.token_limit import HigherLimit, LongerContext, with_limits_of
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore, Scope
+from halo_forge.store.edited_tasks import after_edits
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import (
     different_run,
@@ -44,7 +45,6 @@ from halo_forge.store.record import FORMAT, ProblemsRecord, RunRecord
 from halo_forge.store.reopening import read_cut, stored_samples
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.store.run import back_up_run, has_texts
-from halo_forge.store.shelf import after_edits
 from halo_forge.types import JSONObject, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import PROGRAM_PROMPT_REVISION

@@ -23,7 +23,7 @@ from halo_forge.models.base import (
     omitted_settings,
 )
 from halo_forge.models.token_limit import TokenLimit
-from halo_forge.results.caveats.token_limits import limit_of
+from halo_forge.results.caveats.limit_advice import limit_of
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import RunFiles, Scope

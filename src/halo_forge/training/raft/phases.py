@@ -28,8 +28,8 @@ from halo_forge.errors import (
     pluralise,
     stop_if_cancelled,
 )
+from halo_forge.models.engine_reuse import Lengths
 from halo_forge.models.hardware.gpu_advice import require_training_packages, shared_memory_advice
-from halo_forge.models.keeping import Lengths
 from halo_forge.models.packages import not_installed
 from halo_forge.models.prompts.prompt_style import record_style
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer

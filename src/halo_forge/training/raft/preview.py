@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import ModelError, UserError
-from halo_forge.models.keeping import Lengths
+from halo_forge.models.engine_reuse import Lengths
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.preview import engine_plan, local_path, missing_download

@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from halo_forge.models.keeping import KEEPER, Lengths
+from halo_forge.models.engine_reuse import KEEPER, Lengths
 from halo_forge.problems.checks.shown_tests import copies_shown_tests
 from halo_forge.results.schema import Result
 from halo_forge.runs import execute
