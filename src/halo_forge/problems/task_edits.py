@@ -1,7 +1,7 @@
 """Applies ``task-edits.txt``, in which a user corrects the tasks that were made from commits.
 
-halo-forge never writes the file. docs/reference/commits.md has its rules, and `halo_forge.store.edited_tasks` says what an
-edit does to a stored run.
+halo-forge never writes the file. docs/reference/commits.md has its rules, and `halo_forge.store.edited_tasks` says
+what an edit does to a stored run.
 """
 
 from __future__ import annotations
