@@ -198,7 +198,12 @@ class ModelOptions(Options):
         ),
     ] = None
     model_name: Annotated[
-        str | None, text_option(metavar="NAME", help="The model's name in results.", show_default="that of its file")
+        str | None,
+        text_option(
+            metavar="NAME",
+            help="The model's name in results. A server may answer under this name.",
+            show_default="that of its file",
+        ),
     ] = None
     engine: Annotated[
         str, text_option(metavar="NAME", help="The engine that runs the model.", autocompletion=completion.engines)

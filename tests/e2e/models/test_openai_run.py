@@ -184,7 +184,7 @@ def test_a_sample_without_an_answer_enters_no_rate_and_is_asked_for_again(halo: 
     assert (result["samples"]["total"], result["samples"]["passed"], result["unscored"]) == (20, 19, 0)
 
 
-def test_another_model_is_named_at_once_and_beside_the_score(halo: CommandLine) -> None:
+def test_another_model_is_refused_unless_the_user_names_it(halo: CommandLine) -> None:
     def act(number: int, body: Body) -> Act:
         content = solves(
             number, body if "Print" in prompt_of(body) else {"messages": [{"content": "Print 0."}]}
@@ -194,10 +194,13 @@ def test_another_model_is_named_at_once_and_beside_the_score(halo: CommandLine) 
 
     fields = ("--request-field", 'provider={"only": ["a"]}', "--request-field", "service_tier=flex")
     with serving(act, models=("base-1b",), owned_by="llamacpp", any_name=True) as server:
-        answered = halo("benchmark", "run", "--model", f"{server.url}#tuned-7b", *SETTINGS, *fields)
-    assert "answers with base-1b, not with tuned-7b" in answered.err
-    assert "ANOTHER MODEL answered 20 of 20 samples: base-1b, not tuned-7b" in " ".join(answered.out.split())
+        command = ("benchmark", "run", "--model", f"{server.url}#tuned-7b", *SETTINGS, *fields)
+        assert "answers with base-1b, not with tuned-7b" in halo(*command).complaint
+        assert not any("Print" in prompt_of(request.body) for request in server.asked)
+        assert halo(*command, "--model-name", "base-1b").status == 0
+
     result = halo.json("results/x.json")
+    assert (result["run"]["model"]["name"], result["samples"]["passed"]) == ("base-1b", 20)
     assert result["answered_by"] == {"base-1b": 20}
     sent = {"provider": {"only": ["a"]}, "service_tier": "flex"}
     assert result["run"]["sampling"]["request_fields"] == sent
@@ -245,3 +248,27 @@ def test_two_servers_with_one_name_keep_their_samples_in_a_decision(halo: Comman
             models = ("--model", f"{first.url}#tiny", "--model", f"{second.url}#tiny")
             answered = halo("benchmark", "decide", *models, "--prompts", "problems.jsonl", "--greedy")
             assert points in answered.out, answered.err
+
+
+def test_a_change_of_the_model_stops_the_run_and_keeps_the_earlier_answers(halo: CommandLine) -> None:
+    def changes(number: int, body: Body) -> Act:
+        if number < 3:
+            return solves(number, body)
+        return Act(answer(body, message={"content": "words of another model"}) | {"model": "qwen3-32b"})
+
+    with serving(changes, models=("qwen3-8b",)) as server:
+        command = ("benchmark", "run", "--model", server.url, *SETTINGS, "--concurrency", "1")
+        stopped = halo(*command)
+        assert (stopped.status, len(server.asked)) == (2, 4)
+        assert "answers with qwen3-32b, not with qwen3-8b" in stopped.err
+        assert not holding(halo.directory, "words of another model")
+
+        server._act = solves
+        assert halo(*command).status == 0
+    assert (halo.json("results/x.json")["samples"]["passed"], len(server.asked)) == (20, 21)
+
+
+def test_the_name_of_a_file_is_no_system_prompt(halo: CommandLine, server: Server) -> None:
+    refused = halo("benchmark", "run", "--model", server.url, *SETTINGS, "--system-prompt", "problems.jsonl")
+    assert '--system-prompt "$(cat problems.jsonl)"' in refused.complaint
+    assert not server.asked

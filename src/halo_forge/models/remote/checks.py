@@ -9,9 +9,11 @@ import logging
 import re
 
 from halo_forge.errors import ModelError
+from halo_forge.host import shell_join
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.remote.apis.reply import Choice
-from halo_forge.models.remote.discovery.model_names import is_other_model
+from halo_forge.models.remote.discovery.model_names import is_other_model, is_same_name, short_name
+from halo_forge.models.remote.failures import FatalRefusal
 from halo_forge.models.remote.server_kinds import LLAMACPP, ServedModel
 from halo_forge.types import Anomaly, FinishReason, thinking
 
@@ -29,17 +31,23 @@ _MAX_WITHOUT_THINKING = 3  # answers without thinking before an error; a model m
 class AnswerChecks:
     """Checks the answers of one model. Each kind of warning is logged only once."""
 
-    def __init__(self, model: ServedModel, settings: SamplingSettings, base: str) -> None:
+    def __init__(self, model: ServedModel, settings: SamplingSettings, base: str, known_as: str = "") -> None:
+        """Raise `ModelError` if the server has already shown that another model answers.
+
+        Args:
+            known_as: the user's name for the model in results. Replies may have that name too.
+        """
         self.context = model.context  # some servers report the context length only later
         self.switch_refusal: str | None = None  # the server's message, if it refused the field `thinking`
         self.obeys_thinking = False  # whether the server is known to obey the thinking setting
         self._model = model
         self._settings = settings
         self._base = base
+        self._known_as = known_as
         self._logged: set[Anomaly] = set()
         self._answers_without_thinking = 0
-        if model.answered_as is not None:
-            self._is_other_model(model.answered_as)  # called for its warning
+        if model.answered_as is not None and (error := self._other_model_error(model.answered_as)) is not None:
+            raise error
 
     @property
     def missing_thinking_error(self) -> ModelError | None:
@@ -56,13 +64,18 @@ class AnswerChecks:
             return self._model.answered_as or choice.model
         return self._model.name if choice.model and choice.model == self._model.asked_as else choice.model
 
+    def require_model(self, name: str) -> None:
+        """Stop the run if a reply names another model. The running answers of the right model are still awaited."""
+        if (error := self._other_model_error(name)) is not None:
+            refusal = FatalRefusal(str(error), error)
+            refusal.user_error = error
+            raise refusal
+
     def anomalies(self, choice: Choice, prompt: str, max_tokens: int) -> tuple[Anomaly, ...]:
         """How an answer differs from the request. Raises `ModelError` if the server ignores the thinking switch."""
         if choice.finish in (FinishReason.CONTEXT, FinishReason.ERROR):
             return ()
-        name = self.model_of(choice)
         results = {
-            Anomaly.OTHER_MODEL: name is not None and self._is_other_model(name),
             Anomaly.PROMPT_CUT: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
             Anomaly.CONTEXT_FULL: self._is_context_full(choice, max_tokens),
             Anomaly.OUTPUT_CAP: self._is_capped(choice, max_tokens) and not self._is_context_full(choice, max_tokens),
@@ -72,12 +85,15 @@ class AnswerChecks:
         self._check_requested_thinking(choice)
         return tuple(anomaly for anomaly, applies in results.items() if applies)
 
-    def _is_other_model(self, name: str) -> bool:
+    def _other_model_error(self, name: str) -> ModelError | None:
         model = self._model
-        if name in model.aliases or not is_other_model(model.name, name, answers_any_name=model.answers_any_name):
-            return False
-        self._warn(Anomaly.OTHER_MODEL, f"answers with {name}, not with {model.name}")
-        return True
+        is_known = name in model.aliases or is_same_name(self._known_as, name)
+        if is_known or not is_other_model(model.name, name, answers_any_name=model.answers_any_name):
+            return None
+        return ModelError(
+            f"the server at {self._base} answers with {name}, not with {model.name}; load the model that you mean, or "
+            f"add {shell_join(['--model-name', short_name(name)])} if both names are one model"
+        )
 
     def _is_prompt_cut(self, choice: Choice, prompt: str) -> bool:
         """Whether the server truncated the prompt: it counted too few tokens, or exceeded its own context length."""

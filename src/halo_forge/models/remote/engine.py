@@ -78,6 +78,7 @@ class OpenAIEngine:
         has_others: bool = False,
         dry_run: bool = False,
         spending: Spending | None = None,
+        known_as: str = "",
     ) -> None:
         """Connect to the server and find the model.
 
@@ -88,6 +89,7 @@ class OpenAIEngine:
             has_others: whether the run has other servers. If so, the engine gives up on this one sooner.
             dry_run: if true, nothing is generated, not even to test the model's name.
             spending: that of the run, if it has other servers.
+            known_as: the user's name for the model in results. Replies may have that name too.
         """
         credentials = Credentials.of(key, headers or {}, os.environ)
         style = style_of(settings, PromptStyle.CHAT)
@@ -119,7 +121,14 @@ class OpenAIEngine:
         self.spending = spending or Spending()
         self._pricing = Pricing.of(address, model, settings)
         self._requester = Requester(
-            self._client, request_format, self.settings, chosen or {}, self._concurrency, self.spending, self._pricing
+            self._client,
+            request_format,
+            self.settings,
+            chosen or {},
+            self._concurrency,
+            self.spending,
+            self._pricing,
+            known_as,
         )
         if self._prompt_choice.thinking or settings.reasoning_effort not in (None, "none") or settings.reuses_prompts:
             self.use_whole_context()

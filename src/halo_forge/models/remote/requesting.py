@@ -123,6 +123,7 @@ class Requester:
         concurrency: int,
         spending: Spending,
         pricing: Pricing,
+        known_as: str = "",
     ) -> None:
         self.format = fmt
         self.has_answered = False
@@ -135,7 +136,7 @@ class Requester:
         self._cache_marks = CacheMarks.of(fmt.model, reuses_prompts=settings.reuses_prompts)
         self._accepted_echo_fields: set[str] = set()
         self._chance_statuses: set[int] = {HTTPStatus.SERVICE_UNAVAILABLE}
-        self.checks = AnswerChecks(fmt.model, settings, client.base)
+        self.checks = AnswerChecks(fmt.model, settings, client.base, known_as)
         self._throttle = Throttle(concurrency)
         self._general_refusal = GeneralRefusalTest(client.retry.delay_s)
         self.needs_context = fmt.model.kind is OLLAMA or (fmt.model.kind is LM_STUDIO and fmt.model.context is None)
@@ -422,7 +423,7 @@ class Requester:
 
     def _sender(self, fmt: RequestFormat) -> Sender:
         shared = self._early_stop, self.limits, self._spending, self._cache_marks, self.opened_thinking, self._pricing
-        return Sender(self._client, self.settings, fmt, *shared)
+        return Sender(self._client, self.settings, fmt, *shared, self.checks.require_model)
 
     def _refusal_test(self, request: Request) -> RefusalTest:
         return RefusalTest(partial(self._passes_control, request), self._chance_statuses)

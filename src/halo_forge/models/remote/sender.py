@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Protocol
@@ -66,6 +67,7 @@ class Sender:
     cache_marks: CacheMarks
     opened_thinking: OpenedThinking
     pricing: Pricing
+    check_model: Callable[[str], None]
 
     async def send(
         self, request: Request, max_tokens: int | None, held_back: str = "", *, is_test: bool = False
@@ -189,4 +191,5 @@ class Sender:
             has_tools=bool(prompt.tools),
             context=self.fmt.ollama_context or self.fmt.model.context,
             ends_here=StreamWatch(self.early_stop, prompt, style, settings).ends_here if may_end_early else None,
+            check_model=self.check_model,
         )

@@ -1,6 +1,7 @@
 """Finds adapters that have no effect, so that a base model is not measured under a trained model's name unnoticed.
 
-Only files are read. `halo_forge.models.transformers.adapters` refuses adapters that do not fit their model.
+A run refuses them, unless it is part of a training. Only files are read.
+`halo_forge.models.transformers.adapters` refuses adapters that do not fit their model.
 """
 
 from __future__ import annotations
@@ -18,13 +19,14 @@ _KIND = "adapter_unused"
 def adapter_caveats(weights: Checkpoint) -> Iterator[Caveat]:
     for adapter in weights.adapters:
         if (reason := _why_no_effect(adapter)) is not None:
-            yield Caveat(_KIND, f"the adapter {adapter} changes nothing: {reason}", "check how it was saved")
+            advice = "check how it was saved, or give its base model as --model"
+            yield Caveat(_KIND, f"the adapter {adapter} changes nothing: {reason}", advice)
 
     inside = () if weights.adapters else sorted(file.parent for file in weights.base.glob(f"*/{ADAPTER_FILE}"))
     for adapter in inside:
         if step_of(adapter) is None:  # a checkpoint is an earlier stage, and no part of the model
-            advice = f"unless it is merged into these weights already, give --model {adapter}"
-            yield Caveat(_KIND, f"the adapter {adapter} was not applied", advice)
+            advice = f"move it elsewhere if you mean the weights without it, or else give --model {adapter}"
+            yield Caveat(_KIND, f"the adapter {adapter} is not applied", advice)
 
 
 def _why_no_effect(adapter: Path) -> str | None:

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
+from halo_forge.errors import ModelError
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, capabilities
 from halo_forge.models.default_sampling import describe_sampling, with_model_sampling
 from halo_forge.models.function import FunctionEngine
@@ -24,6 +25,7 @@ from halo_forge.models.prompts.prompt_style import prompt_choice, with_name_warn
 from halo_forge.models.registry import TORCH_ENGINES, EngineRequest, ModelSource, fallback
 from halo_forge.models.transformers.sizing import refuse_sampling
 from halo_forge.models.weights import gguf
+from halo_forge.models.weights.adapter_caveats import adapter_caveats
 from halo_forge.models.weights.description import UNMERGED
 from halo_forge.models.weights.directories import Checkpoint, resolve
 from halo_forge.problems.checks.fingerprints import Fingerprint
@@ -177,7 +179,12 @@ def _open(
     closing.callback(model.engine.close)
     if problems[0].suffix is not None:  # either all problems have a suffix, or none
         model = _with_fim_template(model)
-    return _with_files(model, source)
+
+    model = _with_files(model, source)
+    if model.weights is not None and spec.policy.reviews_set_up:  # a training's cycle may really have learned nothing
+        for unused in adapter_caveats(model.weights):
+            raise ModelError(f"{unused.what}; {unused.advice}")
+    return model
 
 
 def refuse_too_large(source: ModelSource, spec: RunSpec) -> None:

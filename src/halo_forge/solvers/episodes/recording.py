@@ -86,7 +86,6 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
         finish_reason = FinishReason.CONTEXT
     anomalies = {Anomaly(name) for step in steps for name in step.anomalies}
     anomalies -= {Anomaly.CONTEXT_FULL, Anomaly.OUTPUT_CAP, Anomaly.REDRAWN}  # these concern only one reply
-    unexpected_models = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
     return Sample(
         problem.id,
         index,
@@ -94,7 +93,7 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
         answer.form,
         finish_reason,
         seed=seed,
-        model=next(unexpected_models, None) or next((step.model for step in steps if step.model), None),
+        model=next((step.model for step in steps if step.model), None),
         anomalies=tuple(sorted(anomalies)) or None,
         episode=replace(episode, steps=steps, left_out=answer.left_out, removed_files=answer.removed_files),
         **total_usage(step for step in steps if not step.is_withheld).fields(),

@@ -133,8 +133,12 @@ def test_only_a_clear_mismatch_is_another_model(asked: str, answered: str, expec
 def test_a_name_that_the_server_does_not_list(card: Body, replies: str, is_other: bool) -> None:
     pages = {"/v1/models": {"data": [card]}}
     with serving(lambda _, body: Act(answer(body) | {"model": replies}), pages=pages, any_name=True) as server:
-        (sample,) = ask(server, name="tuned")
-    assert (sample.model, sample.anomalies) == ("base", (Anomaly.OTHER_MODEL,) if is_other else None)
+        if is_other:
+            with pytest.raises(ModelError, match=r"answers with base, not with tuned; .* --model-name base "):
+                ask(server, name="tuned")
+        else:
+            (sample,) = ask(server, name="tuned")
+            assert (sample.model, sample.anomalies) == ("base", None)
 
 
 @pytest.mark.parametrize(("prompt_tokens", "is_cut"), [(2048, True), (5010, False), (30, False)])

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from halo_forge.errors import ModelError
 from halo_forge.models.prompts.token_healing import PROBE_TOKENS
 from halo_forge.results.caveats.answer_faults import AnswerFault, fault_of
 from halo_forge.types import Outcome, PromptStyle, Sample, Verdict
@@ -95,3 +96,11 @@ def test_the_shortcut_for_plain_events_changes_no_sample(monkeypatch: pytest.Mon
 def test_undecoded_tokens_are_blamed_on_the_tokenizer() -> None:
     sample = Sample("p", 0, "def\u0120f():\u010a\u0120pass")
     assert fault_of(PROBLEM, sample, Verdict("p", 0, Outcome.NO_CODE, compiled=False)) is AnswerFault.TOKEN_MARKERS
+
+
+def test_the_stream_of_another_model_is_not_read_to_its_end() -> None:
+    first = {"model": "qwen3-32b", "choices": [{"delta": {"content": "a"}}]}
+    with serving(lambda *_: stream(first, "data: no JSON"), models=("qwen3-8b",)) as server:
+        with pytest.raises(ModelError, match="answers with qwen3-32b, not with qwen3-8b"):
+            ask(server)
+        assert len(server.asked) == 1

@@ -525,3 +525,15 @@ def test_a_server_that_has_gained_or_lost_its_chat_template_adds_no_samples(firs
         assert len(read_lines("r.samples.jsonl")) == 2
         style = first
         assert run(model=server.url)[0].setting("model", "prompt_style") == first
+
+
+def test_an_adapter_that_would_not_be_applied_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = FakeEngine(ModelInfo("fake", "fake.bin", "transformers", "1.0")).install(monkeypatch)
+    monkeypatch.setattr(opened_model, "refuse_too_large", lambda *_: None)
+    monkeypatch.setattr("halo_forge.models.registry.missing_packages_for", lambda _: [])
+    for file in ("model/config.json", "model/model.safetensors", "model/lora/adapter_config.json"):
+        write_lines(file, [{}])
+
+    message = refusal(run, model="./model", engine="transformers")
+    assert "model/lora is not applied; " in message
+    assert not engine.requests

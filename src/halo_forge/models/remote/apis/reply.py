@@ -133,6 +133,8 @@ class ReplyReader:
     context: int | None = None
     ends_here: Callable[[PartialAnswer], FinishReason | None] | None = None  # a reason closes the stream
     report: StreamReport | None = None
+    check_model: Callable[[str], None] | None = None  # gets the reply's name of the model, before any of its text
+    _checked_model: object = None
     _early_end: FinishReason | None = None
     _received: PartialReply = field(default_factory=PartialReply)
     _deltas: PartialAnswer = field(default_factory=PartialAnswer)  # the deltas so far, for `ends_here`
@@ -170,6 +172,7 @@ class ReplyReader:
             self._timings = event.get("timings")
             self._early_end = self.ends_here(self._deltas)
         read_event(self._received, event, self.max_tokens)
+        self._check_model()
 
         if delta and self.report is not None:
             offset = choice_index(event) if self.count > 1 else 0
@@ -188,6 +191,7 @@ class ReplyReader:
         thought, text = delta.reasoning_content or delta.reasoning or "", delta.content or ""
         received.model, received.provider = event.model or received.model, event.provider or received.provider
         received.tier = event.service_tier or received.tier
+        self._check_model()
         answer.add_text(thought, text)
         if choice.token_ids is not None:
             answer.add_token_ids(choice.token_ids)
@@ -197,6 +201,13 @@ class ReplyReader:
             self._deltas.add_text(thought, text)
             self._timings = event.timings
             self._early_end = self.ends_here(self._deltas)
+
+    def _check_model(self) -> None:
+        model = (self._received.message or self._received).model
+        if model != self._checked_model and self.check_model is not None:
+            self._checked_model = model
+            if name := _clean_name(model):
+                self.check_model(name)
 
     def finish(self, *, streamed: bool) -> list[Choice]:
         """The answers in the order of their index, once the whole reply has been fed."""

@@ -35,8 +35,22 @@ def is_other_model(requested: str, answered: str, *, answers_any_name: bool) -> 
     return not _words(_DATE.sub("", requested_name)) <= _words(answered.lower())
 
 
+def is_same_name(first: str, second: str) -> bool:
+    """Whether two names differ only in their spelling, owner, directory or extension."""
+    return _base_name(short_name(first)) == _base_name(short_name(second))
+
+
+def short_name(name: str) -> str:
+    """A model's name without its owner or directory, and without the extension of a GGUF file."""
+    return _last_part(name).removesuffix(".gguf")
+
+
+def _last_part(name: str) -> str:
+    return re.split(r"[/\\]", name.rstrip("/"))[-1]
+
+
 def _base_name(name: str) -> str:
-    return re.split(r"[/\\]", name.rstrip("/"))[-1].lower().replace("_", "-").replace(" ", "-")
+    return _last_part(name).lower().replace("_", "-").replace(" ", "-")
 
 
 def _words(name: str) -> set[str]:
