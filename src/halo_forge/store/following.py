@@ -138,7 +138,7 @@ class StoreFollower:
             self._forget_steps()  # re-read the steps, since those of waiting samples were skipped
         for offset, line in self._generated.new_lines(decode_generated):
             key = line.sample.key
-            if line.sample.error is None and self._lacks_answer(key):  # a server's error is no answer
+            if not line.sample.is_lost and self._lacks_answer(key):
                 self.waiting[key] = offset
                 self._episodes.pop(key, None)
 

@@ -108,7 +108,7 @@ class RunStore(Closeable):
         self.broken_keys = progress.broken
         self._progress = progress
         self._waiting_at_start = SampleKeys(progress.waiting)
-        self._unanswered = SampleKeys()  # samples of this session that have a server's error instead of a text
+        self._unanswered = SampleKeys()  # samples of this session that a server has lost
         self.cut = {key: sample for key, sample in read_cut(files).items() if not self.has_answer(key)}
         self._samples = Appender(files.samples)
         self._generated = Appender(files.generated)
@@ -220,13 +220,13 @@ class RunStore(Closeable):
         """
         remaining = SampleKeys(self._waiting_at_start)
         for generated in intact_lines(self.files.generated, decode_generated):
-            if generated.sample.key in remaining and generated.sample.error is None:
+            if generated.sample.key in remaining and not generated.sample.is_lost:
                 remaining.discard(generated.sample.key)
                 if generated.sample.key in self.waiting_keys:
                     yield generated
 
     def lost(self) -> list[GeneratedSample]:
-        """The samples that have only a server's error, and no verdict yet, if the store was opened to keep them."""
+        """The samples that a server has lost, and that have no verdict yet, if the store was opened to keep them."""
         return [line for line in lost_samples(self.files) if not self.has_answer(line.sample.key)]
 
     def read_judged(self) -> Iterator[JudgedSample]:
@@ -258,7 +258,7 @@ class RunStore(Closeable):
             if sample.key in self.judged_keys or sample.key in self.waiting_keys:
                 raise ValueError(f"sample {sample.key} was added before")
             self._generated.append(line)
-            if sample.error is not None:
+            if sample.is_lost:
                 self._unanswered.add(sample.key)
             self._progress.add_ending(sample.key, sample.episode)
             self.waiting_keys.add(sample.key)

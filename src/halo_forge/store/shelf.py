@@ -121,7 +121,7 @@ def _shelve(files: RunFiles, run: RunRecord, ids: Set[str]) -> None:
 
     unfinished = StepLog(files.steps, is_finished=lambda key: key[0] not in ids).episodes(run.problems.hashes)
     lines = {key: replace(line_for(*key), steps=steps) for key, steps in unfinished.items()}
-    samples = list(stored_samples(files, lambda sample: sample.problem_id in ids and sample.error is None))
+    samples = list(stored_samples(files, lambda sample: sample.problem_id in ids and not sample.is_lost))
     for stored in samples:
         text = encode_generated(replace(stored, times=stored.times.without_judging())).decode()
         lines[stored.sample.key] = replace(line_for(*stored.sample.key), sample=text)

@@ -9,13 +9,14 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import takewhile
 from pathlib import Path
 
 import msgspec
 
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_as, decode_lines, encode_line, intact_lines
-from halo_forge.types import Problem, SampleKey
+from halo_forge.types import Anomaly, Problem, SampleKey
 from halo_forge.types.episode import Step
 
 
@@ -64,8 +65,12 @@ class StepLog:
                     lines[line.number :] = [line]  # append it, or replace a known step and drop those after it
 
     def earlier(self, problem: Problem, index: int) -> tuple[Step, ...]:
-        """The steps that earlier sessions have stored for an episode; none if its problem has changed since."""
-        lines = self._stored.get((problem.id, index), ())
+        """The steps that earlier sessions have stored for an episode; none if its problem has changed since.
+
+        They end before the first step whose prompt a server has cut, since the episode could get no verdict with it.
+        """
+        stored = self._stored.get((problem.id, index), ())
+        lines = takewhile(lambda line: Anomaly.PROMPT_CUT not in line.step.anomalies, stored)
         return tuple(line.step for line in lines if line.problem_hash == problem.hash)
 
     def episodes(self, hashes: Mapping[str, str]) -> dict[SampleKey, tuple[Step, ...]]:

@@ -35,8 +35,8 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
     try:
         if problem.fault is not None:  # the problem itself is broken
             raise JudgeError(problem.fault)
-        if (reason := why_unanswered(problem, sample)) is not None:
-            raise JudgeError(reason)
+        if (unanswered := why_unanswered(problem, sample)) is not None:
+            return no_verdict(sample, *unanswered)
 
         problem, sample = with_gap_filled(problem, sample)  # affects only fill-in-the-middle problems
         return _with_left_out_files(sample, verify_as_meant(verify, verifier, problem, sample))
@@ -49,7 +49,12 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         frame = traceback.extract_tb(error.__traceback__)[-1]
         location = f"{os.path.basename(frame.filename)}:{frame.lineno}"
         reason, cause = f"{type(error).__name__}: {error} ({location})", None
-    return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=reason, cause=cause)
+    return no_verdict(sample, reason, cause)
+
+
+def no_verdict(sample: Sample, detail: str, cause: ErrorCause | None) -> Verdict:
+    """A judge error for a sample."""
+    return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail, cause=cause)
 
 
 def _without_windows_line_ends(problem: Problem) -> Problem:
@@ -62,14 +67,22 @@ def _without_windows_line_ends(problem: Problem) -> Problem:
     )
 
 
-def why_unanswered(problem: Problem, sample: Sample) -> str | None:
+def why_unanswered(problem: Problem, sample: Sample) -> tuple[str, ErrorCause | None] | None:
     """Why the sample is not the model's answer to the problem, whatever its text; ``None`` if it is."""
     if sample.finish_reason is FinishReason.ERROR:
-        return sample.error or "the server gave no answer"
+        return sample.error or "the server gave no answer", None
+    if sample.finish_reason is FinishReason.FILTERED:
+        what = "the server's content filter cut or withheld the answer"
+        return f"{what}; relax the filter or use another provider, and repeat the run", ErrorCause.FILTERED
+
     # A server that had not reported its context length may reject or truncate the prompt.
-    did_not_fit = sample.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (sample.anomalies or ())
+    is_cut = Anomaly.PROMPT_CUT in (sample.anomalies or ())
+    did_not_fit = is_cut or sample.finish_reason is FinishReason.CONTEXT
     if problem.is_long_context and did_not_fit and not problem.history:  # a later try fails, as on any problem
-        return f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context"
+        return f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context", None
+    if is_cut:
+        what = "the server cut the prompt to fit its context"
+        return f"{what}; give it a longer context, and repeat the run", ErrorCause.PROMPT_CUT
     return None
 
 

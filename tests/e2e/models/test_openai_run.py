@@ -272,3 +272,23 @@ def test_the_name_of_a_file_is_no_system_prompt(halo: CommandLine, server: Serve
     refused = halo("benchmark", "run", "--model", server.url, *SETTINGS, "--system-prompt", "problems.jsonl")
     assert '--system-prompt "$(cat problems.jsonl)"' in refused.complaint
     assert not server.asked
+
+
+def test_cut_and_filtered_samples_have_no_verdict_and_are_drawn_again(halo: CommandLine) -> None:
+    def disturbs(number: int, body: Body) -> Act:
+        if "Print 0" in prompt_of(body):
+            return error(400, "filtered", "content_filter")
+        if "Print 1" in prompt_of(body):
+            return Act(answer(body) | {"usage": {"prompt_tokens": 256, "completion_tokens": 5}})
+        return solves(number, body)
+
+    halo.write("problems.jsonl", PROBLEMS[0], PROBLEMS[1] | {"system_prompt": "word " * 900}, PROBLEMS[2])
+    with serving(disturbs) as server:
+        command = ("benchmark", "run", "--model", server.url, "--prompts", "problems.jsonl", "--greedy", "-o", "x.json")
+        assert halo(*command).status == 3
+        causes = {line["problem_id"]: line.get("cause") for line in halo.lines("x.samples.jsonl")}
+        assert causes == {"p0": "filtered", "p1": "prompt_cut", "p2": None}
+
+        server._act, asked = solves, len(server.asked)
+        assert halo(*command).status == 0
+    assert (halo.json("x.json")["samples"]["passed"], len(server.asked)) == (3, asked + 2)

@@ -313,22 +313,22 @@ def test_a_baseline_of_another_judge_is_refused_before_sampling(recorded: dict[s
 
 
 def test_a_stored_baseline_has_only_the_caveats_of_its_first_tries() -> None:
-    lines = [{"problem_id": name, "text": NO_CODE, "finish_reason": "content_filter"} for name in IDS]
+    lines = [{"problem_id": name, "text": "<think>Hm", "finish_reason": "length"} for name in IDS]
     write_lines("bad.jsonl", lines)
     whole, _ = run(model=BAD, samples=1, tries=2, feedback="full")
-    assert {"full_feedback", "filtered_later"} < {caveat.kind for caveat in whole.caveats}
+    assert {"full_feedback", "only_reasoning_later"} < {caveat.kind for caveat in whole.caveats}
     part = StoredResult("bad", whole, Path("part.json"), seed=0).result(IDS, 1)
     first_tries, _ = run(model=BAD, samples=1)
     assert (part.caveats, part.warnings) == (first_tries.caveats, first_tries.warnings) != ((), ())
 
 
 def test_the_caveats_of_a_part_say_that_they_count_the_whole_result() -> None:
-    write_lines("bad.jsonl", [{"problem_id": name, "text": NO_CODE, "finish_reason": "content_filter"} for name in IDS])
+    write_lines("bad.jsonl", [{"problem_id": name, "text": "<think>Hm", "finish_reason": "length"} for name in IDS])
     run(model=BAD, samples=3)
     for source, output in (("r.json", "out"), ("out/bad.json", "again")):
         decision, _ = decided(source, GOOD, output=output, limit=8 if output == "out" else 7, max_samples=1)
         (caveat,) = decision.baseline.caveats
-        assert caveat.what.startswith("in the whole of r.json, the server's content filter cut or withheld 24 of 24")
+        assert caveat.what.startswith("in the whole of r.json, thinking cut: 24 samples")
         assert (caveat.problems, caveat.samples, decision.baseline.setting("part_of")) == (None, None, "r.json")
 
 

@@ -342,3 +342,9 @@ def test_opening_a_run_drops_the_damaged_lines_of_its_later_tries(files: RunFile
     later.files.samples.write_bytes(b"\0\n" + later.files.samples.read_bytes())
     with RunStore.open(files.result, IDENTITY) as store:
         assert [number for number, _ in read_tries(files, Feedback.FULL, 2, store.read_judged())] == [1, 2]
+
+
+def test_an_episode_resumes_before_the_step_whose_prompt_was_cut(tmp_path: Path) -> None:
+    with closing(StepLog(tmp_path / "steps", lambda key: False)) as log:
+        log.restore((PROBLEM.id, 0), PROBLEM.hash, [FIRST, replace(SECOND, anomalies=("prompt_cut",))])
+    assert StepLog(tmp_path / "steps", lambda key: False).earlier(PROBLEM, 0) == (FIRST,)

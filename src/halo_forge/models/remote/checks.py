@@ -40,6 +40,7 @@ class AnswerChecks:
         self.context = model.context  # some servers report the context length only later
         self.switch_refusal: str | None = None  # the server's message, if it refused the field `thinking`
         self.obeys_thinking = False  # whether the server is known to obey the thinking setting
+        self.counts_whole_prompts: bool | None = None  # some servers leave cached tokens out of their count
         self._model = model
         self._settings = settings
         self._base = base
@@ -99,8 +100,8 @@ class AnswerChecks:
         """Whether the server truncated the prompt: it counted too few tokens, or exceeded its own context length."""
         if (tokens := choice.usage.prompt) is None:
             return False
-        is_cut = _MIN_TRUNCATED_TOKENS <= tokens < _TOKENS_PER_WORD * len(_WORD.findall(prompt))
-        if self.context is not None:
+        is_cut = self.counts_whole_prompts is not False and has_too_few_tokens(choice, prompt)
+        if self.context is not None and not self._model.kind.is_generic:  # a service may list less than it takes
             is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK_TOKENS
         if is_cut:
             self._warn(Anomaly.PROMPT_CUT, "cuts prompts to fit its context; give it a longer one")
@@ -158,6 +159,12 @@ class AnswerChecks:
         if anomaly not in self._logged:
             self._logged.add(anomaly)
             _log.warning("the server at %s %s", self._base, message)
+
+
+def has_too_few_tokens(choice: Choice, prompt: str) -> bool:
+    """Whether the server's count of the prompt's tokens is too low for all of its words."""
+    tokens = 0 if choice.is_estimated else choice.usage.prompt or 0
+    return _MIN_TRUNCATED_TOKENS <= tokens < _TOKENS_PER_WORD * len(_WORD.findall(prompt))
 
 
 def _has_thought(choice: Choice) -> bool:

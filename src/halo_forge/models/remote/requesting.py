@@ -1,14 +1,15 @@
 """Get the samples of one request from a server, retrying until there are answers or a reason for giving up.
 
 A server's failure never counts against the model: a sample without an answer has `FinishReason.ERROR`. Only a prompt
-that is longer than the context, an answer that a content filter withheld, one that was aborted in a loop, and a refusal
-of what the model wrote (`halo_forge.models.remote.refusals`) count against the model.
+that the server refuses as longer than the context, an answer that was aborted in a loop, and a refusal of what the
+model wrote (`halo_forge.models.remote.refusals`) count against the model.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
@@ -25,7 +26,7 @@ from halo_forge.models.remote.apis.reply import Choice
 from halo_forge.models.remote.apis.request_format import RequestFormat, rejected_settings, without_rejected
 from halo_forge.models.remote.apis.sampling_fields import ThinkingField, chosen_fields
 from halo_forge.models.remote.apis.tool_calls import UNPARSED_CALL
-from halo_forge.models.remote.checks import AnswerChecks
+from halo_forge.models.remote.checks import AnswerChecks, has_too_few_tokens
 from halo_forge.models.remote.connecting.http import Backoff, ServerClient
 from halo_forge.models.remote.connecting.throttle import Throttle
 from halo_forge.models.remote.discovery import servers
@@ -144,6 +145,7 @@ class Requester:
         self.ollama_context = OllamaContext(client, fmt, settings)
         self._joins_indentation: bool | None = None
         self._tokenizer_test_lock = asyncio.Lock()
+        self._count_test_lock = asyncio.Lock()
         self.opened_thinking = OpenedThinking(fmt.model, self._ask_within_limits)
         self._early_stop = EarlyStop(self.opened_thinking)
 
@@ -173,6 +175,7 @@ class Requester:
             fmt, choices = self.format, [choice] * request.count
         else:
             await self._learn_from_answer(request.prompt, fmt, choices[0])
+            await self._test_low_count(request.prompt, fmt, choices[0])
         sent = self._with_token_healing(request, fmt)
         drafts = []
         for offset, choice in enumerate(await self._with_marked_thinking(request.prompt, fmt, choices)):
@@ -251,6 +254,25 @@ class Requester:
                 counts.append(await self._sender(fmt).count_tokens(probe, test))
             # A count outside `PROBE_TOKENS` is a dummy value, or includes a chat template.
             self._joins_indentation = counts[0] == counts[1] and counts[0] in token_healing.PROBE_TOKENS
+
+    async def _test_low_count(self, prompt: Prompt, fmt: RequestFormat, choice: Choice) -> None:
+        """Find out once whether a low count of tokens means a cut prompt, or only that cached tokens are left out.
+
+        The prompt is sent again with a new first word, so that no cache has any of it.
+        """
+        if self.checks.counts_whole_prompts is not None:
+            return
+        if not has_too_few_tokens(choice, text := _read_text(prompt, fmt.style)):
+            return
+
+        nonce = secrets.token_hex(4)
+        first = tuple(replace(message, content=f"{nonce} {message.content}") for message in prompt.messages[:1])
+        uncached = replace(prompt, text=f"{nonce} {prompt.text}", messages=first + prompt.messages[1:])
+        async with self._count_test_lock:
+            if self.checks.counts_whole_prompts is None:
+                again = await self.ask_once(uncached, fmt.min_token_limit)
+                if again is not None and again.usage.prompt is not None:
+                    self.checks.counts_whole_prompts = has_too_few_tokens(again, text)
 
     async def _send_until_answered(self, request: Request, budget: Budget) -> tuple[RequestFormat, list[Choice]]:
         """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
@@ -535,14 +557,11 @@ class Requester:
         choice = self._early_stop.truncate(prompt, fmt.style, choice)
         text, finish = choice.text, choice.finish
         if fmt.style is PromptStyle.CHAT:
-            sent_text = "\n".join(message.content for message in prompt.messages)
             text = text.removeprefix(prompt.answer_start)  # some servers repeat the prefilled start of the answer
-        else:
-            sent_text = prompt.text
         if (cut := prompting.truncate_at_stop(text, prompt.stop(fmt.style))) is not None:
             text, finish = cut, FinishReason.STOP
         anomalies = self.checks.anomalies(
-            replace(choice, finish=finish), sent_text, tokens_left(prompt, self.settings, fmt.style)
+            replace(choice, finish=finish), _read_text(prompt, fmt.style), tokens_left(prompt, self.settings, fmt.style)
         )
         model = None if finish in (FinishReason.CONTEXT, FinishReason.ERROR) else self.checks.model_of(choice)
         if model is not None and model.endswith(".gguf"):
@@ -565,6 +584,16 @@ class Requester:
             latency=None if choice.seconds is None else Latency(choice.seconds, choice.concurrency),
             **choice.usage.fields(),
         )
+
+
+def _read_text(prompt: Prompt, style: PromptStyle) -> str:
+    """The text that the model has to read. A chat template may drop the thinking of earlier replies."""
+    if style is not PromptStyle.CHAT:
+        return prompt.text
+    return "\n".join(
+        (thinking.read(message.content).answer or "") if message.role == "assistant" else message.content
+        for message in prompt.messages
+    )
 
 
 def _choice_for_rejection(rejected: RequestRejected, prompt: Prompt) -> Choice | None:

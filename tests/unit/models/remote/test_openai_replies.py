@@ -148,6 +148,17 @@ def test_too_few_tokens_for_a_prompt_mean_that_it_was_cut(prompt_tokens: int, is
     assert sample.anomalies == ((Anomaly.PROMPT_CUT,) if is_cut else None)
 
 
+def test_a_server_that_does_not_count_cached_tokens_has_cut_nothing() -> None:
+    def act(_: int, body: Body) -> Act:
+        is_cached = body["messages"][0]["content"].startswith("word")
+        return says({"content": "x"}, usage={"prompt_tokens": 300 if is_cached else 5010})
+
+    with serving(act) as server:
+        samples = ask(server, [replace(PROBLEM, prompt="word " * 5000)], count=3)
+    assert [sample.anomalies for sample in samples] == [None] * 3
+    assert len(server.asked) == 4
+
+
 @pytest.mark.parametrize(
     ("owner", "text", "kept"),
     [
