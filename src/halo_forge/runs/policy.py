@@ -23,6 +23,7 @@ class RunPolicy:
         retries_unrequested: whether ``--retry-refused`` also reopens stored samples that are not requested now.
         doubts_other_address: whether stored samples from another server need evidence that the model is the same.
         merges_adapters: whether an adapter is merged even if its base is stored in 4 bits.
+        excuses_missing_tools: whether an answer gets no verdict if the machine lacks its package or compiler.
         is_for_training: whether a model learns from the verdicts; see `Problem.for_training`.
     """
 
@@ -36,4 +37,5 @@ class RunPolicy:
     retries_unrequested: bool = False
     doubts_other_address: bool = False
     merges_adapters: bool = False
+    excuses_missing_tools: bool = True
     is_for_training: bool = False

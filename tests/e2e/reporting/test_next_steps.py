@@ -74,17 +74,17 @@ def test_the_demo_leads_to_a_real_benchmark(halo: CommandLine) -> None:
 
 def test_one_reason_for_all_failures_stands_beside_the_score(halo: CommandLine) -> None:
     halo.write("problems.jsonl", *({**ADD, "id": f"add-{n}"} for n in range(3)))
-    code = "import numpy\ndef add(a, b):\n    return int(numpy.add(a, b))  # "
+    code = "import numerics\ndef add(a, b):\n    return int(numerics.add(a, b))  # "
     halo.write("samples.jsonl", *({"task_id": f"add-{n % 3}", "solution": f"{code}{n}"} for n in range(6)))
     answer = halo("benchmark", "score", "samples.jsonl", "-p", "problems.jsonl", "-o", "x.json", "--html", "x.html")
     assert answer.status == 0, answer.err
     lines = answer.out.splitlines()
     (place,) = (number for number, line in enumerate(lines) if "6 of 6 samples failed for one reason" in line)
-    assert "No module named 'numpy'" in lines[place]
+    assert "No module named 'numerics'" in lines[place]
     assert place < next(number for number, line in enumerate(lines) if line.startswith("outcome"))
     result = halo.json("x.json")
     jsonschema.validate(result, schema())
-    assert result["common_failure"]["reason"] == "ModuleNotFoundError: No module named 'numpy'"
+    assert result["common_failure"]["reason"] == "ModuleNotFoundError: No module named 'numerics'"
     assert "6 samples failed for one reason" in (halo.directory / "x.html").read_text()
     assert "look at every sample" not in hints(answer)  # they are on the page
     assert [caveat["kind"] for caveat in result["caveats"]] == ["missing_package", "common_failure"]

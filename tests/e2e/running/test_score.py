@@ -140,3 +140,23 @@ def test_the_list_of_data_check_chooses_the_problems(halo: CommandLine) -> None:
     answer = halo("benchmark", "score", "samples.jsonl", "-p", "humaneval", "--only", "keep.txt", "-o", "r.json")
     assert answer.status == 0, answer.err
     assert {line["problem_id"] for line in halo.lines("r.samples.jsonl")} == {"HumanEval/1", "HumanEval/3"}
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("command", [("score", "s.jsonl"), ("run", "--model", "scripted:s.jsonl", "--samples", "1")])
+def test_a_sample_that_lacks_a_package_is_judged_once_it_is_there(halo: CommandLine, command: tuple[str, ...]) -> None:
+    problem = {"prompt": "You may\nimport greeting", "language": "python", "expected_output": "hello you"}
+    halo.write("p.jsonl", problem | {"id": "a"}, problem | {"id": "b"})
+    texts = {"a": "import greeting\nprint(greeting.greet('you'))", "b": "import invented\nprint(invented.greet('you'))"}
+    halo.write("s.jsonl", *({"problem_id": name, "text": text} for name, text in texts.items()))
+    words = ("benchmark", *command, "--prompts", "p.jsonl", "--output", "x.json")
+
+    def outcomes() -> dict[str, tuple[str, str | None]]:
+        return {line["problem_id"]: (line["outcome"], line.get("cause")) for line in halo.lines("x.samples.jsonl")}
+
+    assert halo(*words).status == 3
+    assert outcomes() == {"a": ("judge_error", "missing_package"), "b": ("runtime_error", None)}
+
+    make_environment(halo.directory / "env")
+    assert halo(*words, "--python", "env").status == 0
+    assert outcomes() == {"a": ("accepted", None), "b": ("runtime_error", None)}

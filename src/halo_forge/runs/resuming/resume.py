@@ -47,6 +47,7 @@ from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.store.shelf import after_edits
 from halo_forge.types import JSONObject, Sample
 from halo_forge.types.events import Listener, Note
+from halo_forge.types.verdict import ErrorCause
 from halo_forge.version import PROGRAM_PROMPT_REVISION
 
 
@@ -128,7 +129,9 @@ class Resumption:
 
         self.identity = self._run.with_stored_model_hash(identity, gguf_file)
         self.renamed, self.corrects_problems = self._run.renamed, self._run.corrects_problems
-        self.rejudges = spec.rejudge or self.corrects_problems
+        with store_errors(output):
+            self._has_new_tools = _adds_missing_tools(files, self.stored, self.identity)
+        self.rejudges = spec.rejudge or self.corrects_problems or self._has_new_tools
         self.raised = raised or RaisedLimits(self.stored, spec)
         self.higher_limit = HigherLimit.between(
             self.stored, self.identity, problems.problems, closes_thinking=closes_thinking
@@ -170,6 +173,8 @@ class Resumption:
         if self.corrects_problems:
             why = "the tests have changed, or this version reads the problems differently"
             listener(Note(f"note: {why}, so the stored samples are judged again"))
+        elif self._has_new_tools:
+            listener(Note("note: some samples lacked a package or a compiler, so all are judged with the new ones"))
         for note in notes:
             listener(note)
         if self.higher_limit is not None:
@@ -192,7 +197,7 @@ class Resumption:
     def starts_over(self) -> bool:
         """Whether the stored run is set aside. A scored run loses no text by that, because its file is read again."""
         scores_again = self.spec.samples_file is not None and bool(self.stored.samples_file)
-        return self.spec.fresh or (scores_again and self.corrects_problems)
+        return self.spec.fresh or (scores_again and (self.corrects_problems or self._has_new_tools))
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
@@ -268,6 +273,19 @@ class Resumption:
             asked=_without(stored.asked, unanswered),
             unedited=stored.unedited,
         )
+
+
+def _adds_missing_tools(files: RunFiles, stored: RunRecord, requested: RunRecord) -> bool:
+    """Whether the user has followed the advice for samples that lack a package or a compiler, and changed no more."""
+    if not stored or not reuse.judging_differences(stored, requested):
+        return False
+    if reuse.judging_differences(replace(stored, tools=requested.tools, packages=requested.packages), requested):
+        return False
+    if stored.packages and requested.packages is None:  # --python was forgotten
+        return False
+
+    lines = (line for one in (files, *files.of_all_tries()) for line in intact_lines(one.samples, decode_judged))
+    return any(line.verdict.cause in (ErrorCause.MISSING_PACKAGE, ErrorCause.OLD_COMPILER) for line in lines)
 
 
 def _has_verdicts(files: RunFiles) -> bool:

@@ -126,6 +126,7 @@ class Judging:
     nodes: NodeHosts | None = None  # the hosts for an agent's workspaces, on a Ray cluster
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
     helped: Verifier | None = None  # `verifier` with further processes for large tests, unless a cluster judges
+    excuses_missing_tools: bool = True  # see `RunPolicy`
 
     @property
     def answer_verifier(self) -> Verifier:
@@ -248,6 +249,7 @@ def open_judging(
         judging = Judging(  # `workers` and `local_workers` are equal, unless a cluster is added below
             problems, verifier, context, sandbox, versions, workers, opened.tasks, config, workers, protocol=protocol
         )
+        judging = replace(judging, excuses_missing_tools=settings.policy.excuses_missing_tools)
         if settings.cluster is None:
             helped = HelpedVerifier(verifier, sandbox, config, workers, cancel)
             yield replace(judging, helped=stack.enter_context(contextlib.closing(helped)))
@@ -349,6 +351,7 @@ def judge_all(
     counts.activities = judging.tasks.activities
     dedup_digest = digest if judges_by_program(judging.verifier) else None
     pipeline = Pipeline(verifier, problems_by_id, store, counts, judging.workers, cancel, dedup_digest, work.history)
+    pipeline.excuses_missing_tools = judging.excuses_missing_tools
     keeping = contextlib.nullcontext() if counts.running is None else storing(counts.running, store, counts)
     try:
         with reporting(counts, listener), keeping:

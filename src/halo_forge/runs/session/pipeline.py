@@ -30,6 +30,7 @@ from halo_forge.models.base import GenerationRequest, Sampler, generate_requeste
 from halo_forge.store import GeneratedSample, JudgedSample, RunStore, Times
 from halo_forge.types import Anomaly, Outcome, Problem, Sample, SampleKey, Turn, Verdict
 from halo_forge.verifiers.base import Verifier
+from halo_forge.verifiers.missing_tools import excused
 from halo_forge.verifiers.verdict import judge, why_unanswered
 
 _log = logging.getLogger(__name__)
@@ -64,6 +65,7 @@ class Pipeline:
         cancel: set by the caller to stop the run; `run` then raises `Cancelled`.
         digest: hashes a sample's program, so that identical programs are judged once. ``None`` judges every sample.
         history: the earlier tries of a sample, in a run with several tries.
+        excuses_missing_tools: see `RunPolicy`.
     """
 
     verifier: Verifier
@@ -74,6 +76,7 @@ class Pipeline:
     cancel: threading.Event
     digest: Callable[[Problem, Sample], str | None] | None = None
     history: Callable[[Sample], tuple[Turn, ...]] | None = None
+    excuses_missing_tools: bool = True
     _queue: queue.Queue[GeneratedSample] = field(default_factory=lambda: queue.Queue(_QUEUE_SIZE), init=False)
     _generating: threading.Event = field(default_factory=threading.Event, init=False)
     _error: BaseException | None = field(default=None, init=False)  # stops all threads
@@ -187,6 +190,7 @@ class Pipeline:
             earlier_verdict = None if digest is None else self.store.find_verdict(digest)
             if earlier_verdict is None:
                 verdict = replace(judge(self.verifier, problem, sample), program=digest, same_as=None)
+                verdict = excused(problem, sample, verdict) if self.excuses_missing_tools else verdict
             else:
                 wall_s = time.monotonic() - start_s
                 verdict = replace(earlier_verdict, index=sample.index, wall_s=wall_s, same_as=earlier_verdict.index)

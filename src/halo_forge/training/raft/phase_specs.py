@@ -20,6 +20,7 @@ class PhaseSpec(RunSpec, frozen=True):
         follows_server_context=False,
         fits_context_to_tasks=False,  # all phases need the same context
         merges_adapters=True,  # as the trained models are; another way would count as an effect of the training
+        excuses_missing_tools=False,  # no answer may stop a training, or take its problem out of the tests
     )
 
     whole_completions: bool = False

@@ -25,6 +25,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.prompts import longest_prompt
 from halo_forge.store import RunStore
 from halo_forge.tasks.base import SetUp
+from halo_forge.training.raft.phase_specs import PhaseSpec
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Note, Waiting, ignore
 from halo_forge.types.plan import EnginePlan
@@ -45,6 +46,7 @@ from support.runs.running import (
     refusal,
     run,
     spec,
+    write_answers,
     write_lines,
     write_problems,
 )
@@ -537,3 +539,11 @@ def test_an_adapter_that_would_not_be_applied_is_refused(monkeypatch: pytest.Mon
     message = refusal(run, model="./model", engine="transformers")
     assert "model/lora is not applied; " in message
     assert not engine.requests
+
+
+def test_a_missing_package_is_a_failure_only_in_a_training() -> None:
+    write_problems("a", language="python")
+    write_answers(a=["import scipy"])
+    measured, _ = run(samples=1)
+    trained = execute(PhaseSpec(**spec(samples=1, output="phase.json").given()), ignore, threading.Event())
+    assert (measured.unscored, trained.unscored, trained.samples.total) == (1, 0, 1)
