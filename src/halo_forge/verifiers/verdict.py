@@ -71,6 +71,8 @@ def why_unanswered(problem: Problem, sample: Sample) -> tuple[str, ErrorCause | 
     """Why the sample is not the model's answer to the problem, whatever its text; ``None`` if it is."""
     if sample.finish_reason is FinishReason.ERROR:
         return sample.error or "the server gave no answer", None
+    if sample.finish_reason is FinishReason.NO_ANSWER:
+        return "the file lists this problem without an answer; add one, and repeat the run", ErrorCause.NO_ANSWER
     if sample.finish_reason is FinishReason.FILTERED:
         what = "the server's content filter cut or withheld the answer"
         return f"{what}; relax the filter or use another provider, and repeat the run", ErrorCause.FILTERED

@@ -14,6 +14,8 @@ from halo_forge.errors import SampleFileError
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.samples import fingerprint, raw_samples, read_samples
 from halo_forge.types import Language, Problem, SampleForm
+from halo_forge.types.verdict import ErrorCause
+from halo_forge.verifiers.verdict import why_unanswered
 
 SOLUTION, COMPLETION = SampleForm.SOLUTION, SampleForm.COMPLETION
 PROBLEMS = ProblemSet("set", "test", tuple(Problem(f"HumanEval/{i}", "def f():", Language.PYTHON) for i in range(3)))
@@ -52,7 +54,8 @@ class TestGenerations:
     def test_programs_in_the_order_of_the_problems(self, tmp_path: Path) -> None:
         path = write(tmp_path / "generations.json", json.dumps(self.LISTS))
         expected = [
-            ("HumanEval/0", 0, "a", SOLUTION), ("HumanEval/0", 1, "b", SOLUTION), ("HumanEval/2", 0, "c", SOLUTION),
+            ("HumanEval/0", 0, "a", SOLUTION), ("HumanEval/0", 1, "b", SOLUTION), ("HumanEval/1", 0, "", SOLUTION),
+            ("HumanEval/2", 0, "c", SOLUTION),
         ]  # fmt: skip
         assert read(path) == expected
         assert read(write(tmp_path / "g.json.gz", gzip.compress(path.read_bytes()))) == expected
@@ -60,8 +63,8 @@ class TestGenerations:
     def test_with_a_limit_there_may_be_as_many_as_all_problems_or_as_those_chosen(self, tmp_path: Path) -> None:
         everything = write(tmp_path / "all.json", json.dumps(self.LISTS))
         chosen = write(tmp_path / "chosen.json", json.dumps(self.LISTS[:2]))
-        assert read(everything, PROBLEMS.limited(2)) == read(everything)[:2]
-        assert read(chosen, PROBLEMS.limited(2)) == read(everything)[:2]
+        assert read(everything, PROBLEMS.limited(2)) == read(everything)[:3]
+        assert read(chosen, PROBLEMS.limited(2)) == read(everything)[:3]
 
     @pytest.mark.parametrize(
         ("content", "text"),
@@ -244,4 +247,22 @@ def test_what_a_results_file_repeats(tmp_path: Path) -> None:
     path = write(tmp_path / "s.jsonl", json.dumps(line))
     assert [found.record for found in raw_samples(str(path), PROBLEMS)] == [line]
     path = write(tmp_path / "s.json", json.dumps([["a"], [], []]))
-    assert [found.record for found in raw_samples(str(path), PROBLEMS)] == [{"task_id": "HumanEval/0", "solution": "a"}]
+    records = [{"task_id": f"HumanEval/{number}", "solution": text} for number, text in enumerate(("a", None, None))]
+    assert [found.record for found in raw_samples(str(path), PROBLEMS)] == records
+
+
+@pytest.mark.parametrize(
+    ("id_key", "key", "answer", "nothing"),
+    [("task_id", "solution", "a", None), ("question_id", "code_list", ["a"], [])],
+)
+def test_a_problem_without_an_answer_has_a_sample_without_a_verdict(
+    tmp_path: Path, id_key: str, key: str, answer: object, nothing: object
+) -> None:
+    rows = [{id_key: 0, key: answer}, {id_key: 1, key: nothing}]
+    samples = read_samples(str(write(tmp_path / "s.json", json.dumps(rows))), PROBLEMS)
+    answered, unanswered = (why_unanswered(PROBLEMS.problems[0], sample) for sample in samples)
+    assert answered is None
+    assert unanswered is not None
+    assert unanswered[1] is ErrorCause.NO_ANSWER
+
+    assert "there is no sample in it" in fault(write(tmp_path / "none.json", json.dumps(rows[1:])))

@@ -31,7 +31,7 @@ from halo_forge.problems.samples.formats import (
     SampleOptions,
     read_file,
 )
-from halo_forge.types import JSONObject, Sample, SampleForm, SampleKey
+from halo_forge.types import FinishReason, JSONObject, Sample, SampleForm, SampleKey
 
 __all__ = ["RawSample", "SampleOptions", "count_samples", "fingerprint", "raw_samples", "read_samples"]
 
@@ -83,7 +83,7 @@ def _read_numbered_samples(
     prefixes = {problem.id: problem.prompt.strip() for problem in problem_set.problems if problem.suffix is not None}
     of_harness = {problem.id for problem in problem_set.problems if problem.is_of_livecodebench}
     ids, indices = ProblemIds(problem_set, options), SampleIndices()
-    total_count = selected_count = 0
+    total_count = selected_count = unanswered_count = 0
     if os.path.isdir(path):
         answers = read_folder(path, source, problem_set)
     else:
@@ -91,6 +91,7 @@ def _read_numbered_samples(
         answers = read_file(path, source, problem_set, skip, options.keys)
     for answer in answers:
         total_count += 1
+        unanswered_count += answer.fields.get("finish_reason") is FinishReason.NO_ANSWER
         problem_id = ids.find(answer)
         if evidence is not None:
             evidence.add_sample(Sample("", 0, **answer.fields))
@@ -106,7 +107,7 @@ def _read_numbered_samples(
                 answer.fields["form"] = SampleForm.PROGRAM
             if key not in without:
                 yield answer, key
-    if total_count == 0:
+    if total_count == 0 or (total_count == unanswered_count and not without):
         raise source.invalid("there is no sample in it; write one JSON object a line: 'task_id' and 'solution'")
     if selected_count == 0:
         raise source.invalid(

@@ -115,6 +115,12 @@ def text_answer(problem: str, text: str, form: SampleForm, source: Source, item:
     return GivenSample(problem, {"text": text, "form": form}, {"task_id": problem, form.value: text}, source, item)
 
 
+def _no_answer(problem: str, source: Source, item: Item) -> GivenSample:
+    """The sample of a problem that is listed without an answer. Dropping the problem would raise the score."""
+    fields = {"text": "", "form": SampleForm.SOLUTION, "finish_reason": FinishReason.NO_ANSWER}
+    return GivenSample(problem, fields, {"task_id": problem, "solution": None}, source, item)
+
+
 def read_file(
     path: str,
     source: Source,
@@ -176,7 +182,8 @@ def _named_samples(record: Record, keys: Keys, source: Source) -> list[GivenSamp
     if (id_key := _first_present_key(record.data, ID_KEYS)) is None:
         raise _refusal("no 'task_id'; add the id of the problem that it answers", record, source)
     form = SampleForm.COMPLETION if name == "completion" else SampleForm.SOLUTION
-    return [text_answer(_problem_id(id_key, record, source), text, form, source, record) for text in texts]
+    problem = _problem_id(id_key, record, source)
+    return [text_answer(problem, text, form, source, record) for text in texts] or [_no_answer(problem, source, record)]
 
 
 def _flattened(value: Any) -> Iterator[Any]:
@@ -260,6 +267,8 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
                 raise source.invalid(f"{json_type(text)}, where a program is needed as a string", item)
         for text in item.data:
             yield text_answer(problem, text, SampleForm.SOLUTION, source, item)
+        if not item.data:
+            yield _no_answer(problem, source, item)
 
 
 def _list_samples(key: str, record: Record, source: Source) -> Iterator[GivenSample]:
@@ -276,6 +285,8 @@ def _list_samples(key: str, record: Record, source: Source) -> Iterator[GivenSam
         sample = text_answer(problem, text, form, source, record)
         sample.is_extracted = is_extracted and not _FENCE.search(text)
         yield sample
+    if not texts:
+        yield _no_answer(problem, source, record)
 
 
 def _plain_sample(record: Record, source: Source) -> GivenSample:
@@ -293,6 +304,8 @@ def _plain_sample(record: Record, source: Source) -> GivenSample:
         key = _first_present_key(data, ("text", key))
     if key is None and record.is_text and (key := next((name for name in TEXT_KEYS if name in record.columns), None)):
         data = {**data, key: ""}  # an empty cell: the model wrote nothing
+    if key is None and not data.keys().isdisjoint(TEXT_KEYS):
+        return _no_answer(problem, source, record)
     if key is None:
         raise _refusal("neither 'solution' nor 'completion'; add the one that holds the code", record, source)
     text = data[key]
