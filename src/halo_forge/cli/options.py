@@ -423,7 +423,7 @@ class JudgingOptions(Options):
             "--python",
             metavar="ENV",
             help="Run Python solutions and tests in this virtual environment, or with a requirements file.",
-            show_default="only the standard library",
+            show_default="the standard library and numpy",
         ),
     ] = None
     workers: Annotated[

@@ -3,7 +3,7 @@ def add(a, b):
     return a + b
 # tests
 try:
-    import numpy
+    import scipy
 except ImportError:
-    numpy = None
+    scipy = None
 assert add(1, 2) == 3

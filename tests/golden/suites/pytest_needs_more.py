@@ -1,10 +1,10 @@
 # outcome: judge_error
-# detail: there is no numpy here
+# detail: there is no scipy here
 # framework: pytest
 def add(a, b):
     return a + b
 # tests
-import numpy
+import scipy
 from solution import add
 
 

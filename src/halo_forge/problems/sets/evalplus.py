@@ -14,8 +14,8 @@ natural-language request, but completions are still appended to it unchanged.
 
 `HUB_FORMAT` reads the files of the Hugging Face hub (``evalplus/humanevalplus`` and ``evalplus/mbppplus``). They have
 the keys of HumanEval or MBPP. The additional inputs are in the Python source under ``test``, which
-defines ``inputs`` and ``results`` and compares them in a loop, with numpy. That loop is not executed, because the
-sandbox has no numpy, and because some loops compare wrongly (HumanEval/32) or not at all (Mbpp/461). Only the two
+defines ``inputs`` and ``results`` and compares them in a loop, with numpy. That loop is not executed, because
+numpy is slow to import, and because some loops compare wrongly (HumanEval/32) or not at all (Mbpp/461). Only the two
 lists, the tolerance and the name of the function are taken from the source.
 
 In these files, each input has the full time limit. Some ``results`` were too long to be published, so the reference

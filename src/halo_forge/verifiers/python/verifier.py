@@ -1,6 +1,6 @@
 """Judges Python, either as a program whose output is compared or as a module that a test suite calls.
 
-The interpreter is the one that runs halo-forge, with only its standard library, unless ``--python`` names another.
+The interpreter is the one that runs halo-forge, with numpy as its only package, unless ``--python`` names another.
 Other installed packages are not visible in the strict sandbox, so a verdict does not depend on the machine. String
 hashes are the same in every run, so it does not depend on chance either. "Compiled" means that the source parses.
 `halo_forge.verifiers.inside.judging` explains how a suite is protected from the solution, and
@@ -11,12 +11,13 @@ hashes are the same in every run, so it does not depend on chance either. "Compi
 from __future__ import annotations
 
 import json
+import re
 import secrets
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from importlib.metadata import PackageNotFoundError, version
 
 from halo_forge._util.caching.lru import LruCache
@@ -31,6 +32,7 @@ from halo_forge.types import (
     Framework,
     JSONObject,
     Language,
+    LimitOverrides,
     Outcome,
     Problem,
     Sample,
@@ -50,6 +52,7 @@ from halo_forge.verifiers.python.reports import SuiteRun, read_report, suite_ver
 from halo_forge.verifiers.python.suites import compile_suite, framework_of, skip_asserts, suite_fields
 from halo_forge.verifiers.python.two_passes import judge_in_two_passes
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
+from halo_forge.verifiers.tools.interpreter import own_interpreter_with_numpy
 from halo_forge.verifiers.tools.shipped import pytest_packages
 
 _IN_PREAMBLE = b"started preamble"  # the result of a run that ended in the problem's preamble
@@ -61,6 +64,7 @@ _SELF_TESTS = (
     Problem("self-test", "", Language.PYTHON, tests="assert ready() == 'ready'", entry_point="ready"),
 )
 _SELF_TEST_SOLUTION = "def ready():\n    return 'ready'\nif __name__ == '__main__':\n    print(ready())\n"
+_NP = re.compile(r"np\.(?<!\wnp\.)")  # tests may use it without an import; see `inside.names`
 
 
 class _SyntaxError(Exception):
@@ -100,6 +104,23 @@ class PythonVerifier:
         code = extract_program(problem, sample)
         if isinstance(code, Refusal):
             return builder.build(code.outcome, compiled=False, detail=code.detail)
+
+        wants_numpy = self._context.python is None and _mentions_numpy(problem, code, sample.form)
+        return (self._with_numpy if wants_numpy else self)._judge(problem, code, builder)
+
+    @cached_property
+    def _with_numpy(self) -> PythonVerifier:
+        """A verifier whose Python has numpy, or this one if that numpy does not work in the sandbox.
+
+        Only code that mentions numpy gets it, so all other code keeps its speed and its limit on the address space.
+        """
+        verifier = PythonVerifier(replace(self._context, python=own_interpreter_with_numpy()))
+        roomy = replace(_SELF_TESTS[0], limits=LimitOverrides(cpu_s=60, memory_mb=1024))
+        works = verifier.verify(roomy, Sample(roomy.id, 0, "import numpy\nprint('ready')", SampleForm.PROGRAM)).passed
+        return verifier if works else self
+
+    def _judge(self, problem: Problem, code: str, builder: VerdictBuilder) -> Verdict:
+        sample = builder.sample
         if problem.test_style not in _SUITE_STYLES:
             return self._judge_whole_program(problem, problem.program_of(code, sample.form), builder)
 
@@ -276,10 +297,15 @@ class PythonVerifier:
 
     def _limits(self, problem: Problem, source: str) -> ResourceLimits:
         # Installed packages often start threads or reserve unused memory, so with them the address space is unlimited.
-        return self._context.run_limits(problem, source, address_space=self._python.packages is None)
+        return self._context.run_limits(problem, source, address_space=not self._python.directories)
 
     def _run(self, command: Command) -> Execution:
         execution = self._context.run(command)
         if not execution.result and execution.killed_by is None:  # our programs always write a result
             raise JudgeError(f"python did not start in the sandbox: {shorten(execution.failure_reason)}")
         return execution
+
+
+def _mentions_numpy(problem: Problem, code: str, form: SampleForm) -> bool:
+    texts = (code, problem.tests, problem.preamble, problem.given_code(form), problem.suffix)
+    return any("numpy" in text for text in texts if text) or _NP.search(problem.tests or "") is not None

@@ -1,8 +1,8 @@
 """Finds the Python that runs solutions: the one that runs halo-forge, or the environment that ``--python`` names.
 
-halo-forge's own Python has only its standard library in the sandbox. An environment also has its installed packages,
-the Python that it was created from, and the directories that its ``.pth`` files add. These are mounted read-only under
-their own paths. The packages of halo-forge itself are never visible.
+halo-forge's own Python has only its standard library in the sandbox, and numpy where that is asked for. An environment
+also has its installed packages, the Python that it was created from, and the directories that its ``.pth`` files add.
+These are mounted read-only under their own paths. The other packages of halo-forge itself are never visible.
 """
 
 from __future__ import annotations
@@ -15,8 +15,9 @@ import platform
 import subprocess
 import sys
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
-from importlib.util import MAGIC_NUMBER
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from importlib.util import MAGIC_NUMBER, find_spec
 from pathlib import Path
 
 from halo_forge.errors import ToolchainError, last_line, quote_path
@@ -25,6 +26,7 @@ from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.zygote.archive import zipped
 from halo_forge.verifiers.tools import describe_python
+from halo_forge.verifiers.tools.launchers import Launchers
 from halo_forge.verifiers.tools.parts import links_followed, refuse_home
 from halo_forge.verifiers.tools.shipped import (
     ARCHIVE,
@@ -53,7 +55,7 @@ class Interpreter:
         version: for example ``3.12.1``.
         archive: halo-forge's programs as a zip file of bytecode for this version.
         read_only: the host directories outside /usr that it needs.
-        packages: name -> version of the installed packages; ``None`` if it has only the standard library.
+        packages: name -> version of the installed packages; ``None`` for the Python that runs halo-forge.
         directories: where those packages are.
         shares_bytecode: whether it can execute what the Python that runs halo-forge compiles.
         env: environment variables for every program.
@@ -110,6 +112,30 @@ def own_interpreter() -> Interpreter:
     """The Python that runs halo-forge, without installed packages."""
     executable = Path(os.path.realpath(sys.executable))
     return Interpreter(executable, platform.python_version(), archive(), install_prefix(executable))
+
+
+@functools.cache
+def own_interpreter_with_numpy() -> Interpreter:
+    """The Python that runs halo-forge, with halo-forge's numpy and no other package."""
+    python, spec = own_interpreter(), find_spec("numpy")
+    if spec is None or spec.origin is None:
+        return python
+
+    # uv installs no bytecode, and the sandbox can't store any. Each program would spend its CPU time on compiling.
+    with suppress(OSError, subprocess.TimeoutExpired):
+        subprocess.run(
+            [sys.executable, "-I", "-c", "import numpy"], capture_output=True, timeout=_TIMEOUT_S, check=False
+        )
+
+    package = Path(os.path.realpath(Path(spec.origin).parent))
+    parts = [path for path in (package, package.with_name("numpy.libs")) if path.is_dir()]
+    links = Launchers({path.name: path for path in parts}).directory  # the real directory has the other packages too
+    return replace(
+        python,
+        read_only=(*python.read_only, *parts, links),
+        directories=(str(links),),
+        env={**python.env, **_ONE_THREAD, "PYTHONPATH": str(links)},
+    )
 
 
 def find_interpreter(location: str, title: str | None = None) -> Interpreter:
