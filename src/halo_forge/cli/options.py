@@ -198,7 +198,12 @@ class ModelOptions(Options):
         ),
     ] = None
     model_name: Annotated[
-        str | None, text_option(metavar="NAME", help="The model's name in results.", show_default="that of its file")
+        str | None,
+        text_option(
+            metavar="NAME",
+            help="The model's name in results. A server may answer under this name.",
+            show_default="that of its file",
+        ),
     ] = None
     engine: Annotated[
         str, text_option(metavar="NAME", help="The engine that runs the model.", autocompletion=completion.engines)
@@ -418,7 +423,7 @@ class JudgingOptions(Options):
             "--python",
             metavar="ENV",
             help="Run Python solutions and tests in this virtual environment, or with a requirements file.",
-            show_default="only the standard library",
+            show_default="the standard library and numpy",
         ),
     ] = None
     workers: Annotated[

@@ -133,8 +133,12 @@ def test_only_a_clear_mismatch_is_another_model(asked: str, answered: str, expec
 def test_a_name_that_the_server_does_not_list(card: Body, replies: str, is_other: bool) -> None:
     pages = {"/v1/models": {"data": [card]}}
     with serving(lambda _, body: Act(answer(body) | {"model": replies}), pages=pages, any_name=True) as server:
-        (sample,) = ask(server, name="tuned")
-    assert (sample.model, sample.anomalies) == ("base", (Anomaly.OTHER_MODEL,) if is_other else None)
+        if is_other:
+            with pytest.raises(ModelError, match=r"answers with base, not with tuned; .* --model-name base "):
+                ask(server, name="tuned")
+        else:
+            (sample,) = ask(server, name="tuned")
+            assert (sample.model, sample.anomalies) == ("base", None)
 
 
 @pytest.mark.parametrize(("prompt_tokens", "is_cut"), [(2048, True), (5010, False), (30, False)])
@@ -142,6 +146,17 @@ def test_too_few_tokens_for_a_prompt_mean_that_it_was_cut(prompt_tokens: int, is
     with serving(lambda *_: says({"content": "x"}, usage={"prompt_tokens": prompt_tokens})) as server:
         (sample,) = ask(server, [replace(PROBLEM, prompt="word " * 5000)])
     assert sample.anomalies == ((Anomaly.PROMPT_CUT,) if is_cut else None)
+
+
+def test_a_server_that_does_not_count_cached_tokens_has_cut_nothing() -> None:
+    def act(_: int, body: Body) -> Act:
+        is_cached = body["messages"][0]["content"].startswith("word")
+        return says({"content": "x"}, usage={"prompt_tokens": 300 if is_cached else 5010})
+
+    with serving(act) as server:
+        samples = ask(server, [replace(PROBLEM, prompt="word " * 5000)], count=3)
+    assert [sample.anomalies for sample in samples] == [None] * 3
+    assert len(server.asked) == 4
 
 
 @pytest.mark.parametrize(
