@@ -119,8 +119,8 @@ CAVEAT_KINDS = {
     "edited_tasks": _WARNING,
     "visible_tests": _WARNING,
     # The machine.
-    "missing_package": _FAULT,
-    "old_compiler": _FAULT,
+    "missing_package": _WARNING,
+    "old_compiler": _HINT,
     "missing_library": _WARNING,
     # Agents.
     "unseen_files": _WARNING,

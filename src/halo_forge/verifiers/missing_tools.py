@@ -13,20 +13,8 @@ from halo_forge.answers.extract import extract_program
 from halo_forge.answers.lexer import CSHARP
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.types.verdict import ErrorCause
-from halo_forge.verifiers.inside.source import SOLUTION_MODULE
+from halo_forge.verifiers.missing_modules import is_real_package, missing_module
 from halo_forge.verifiers.verdict import no_verdict
-
-# Models also invent modules, and that is their own failure.
-_COMMON_PACKAGES = frozenset(
-    """PIL bs4 cv2 dateutil django flask lxml matplotlib more_itertools mpmath networkx nltk numpy openpyxl pandas
-    pydantic pytest pytz regex requests scipy seaborn sklearn sortedcontainers sympy torch tqdm yaml""".split()  # noqa: SIM905
-)
-_MISSING_MODULE = re.compile(
-    r"^(?:.*: )?(?:ModuleNotFoundError: No module named '|ImportError: (?:Missing optional dependency '|`Import ))"
-    r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas words it differently for optional imports
-    re.MULTILINE,
-)
-_NEW_TRACEBACK = re.compile(r"(?<!:\n\n)^Traceback \(", re.MULTILINE)  # one that is not chained to the one before it
 
 _FIRST_CSHARP_ERROR = re.compile(r"\berror CS\d{4}: (.*)")
 _AT_LOCAL_FUNCTION = re.compile(r"Unexpected symbol `(?:\(', expecting `,'|static')|Keyword `void' cannot")
@@ -55,7 +43,7 @@ def excused(problem: Problem, sample: Sample, verdict: Verdict) -> Verdict:
     if verdict.score != 0 or sample.episode is not None:  # an agent can try out what the machine has
         return verdict
 
-    if (module := _missing_package(problem, verdict)) is not None:
+    if (module := missing_module(problem, verdict)) is not None and is_real_package(module, [problem]):
         cause = ErrorCause.MISSING_PACKAGE
         why = f"the module {module} is not installed; repeat the run with --python ENV, an environment that has it"
     elif (feature := _newer_csharp(problem, sample, verdict)) is not None:
@@ -64,28 +52,6 @@ def excused(problem: Problem, sample: Sample, verdict: Verdict) -> Verdict:
     else:
         return verdict
     return replace(no_verdict(sample, f"{why}\n{verdict.detail}", cause), wall_s=verdict.wall_s)
-
-
-def _missing_package(problem: Problem, verdict: Verdict) -> str | None:
-    """The module that ended the answer, if it is known to exist, and installing it could help."""
-    # A crash in a custom command is a wrong answer. It counts only under $PYTHON, to which --python applies.
-    uses_python = problem.custom is not None and "PYTHON" in problem.custom.command
-    if problem.has_all_packages or not (verdict.outcome is Outcome.RUNTIME_ERROR or uses_python):
-        return None
-    if (found := _MISSING_MODULE.search(_NEW_TRACEBACK.split(verdict.detail)[-1])) is None:
-        return None
-
-    module = found[1] or found[2]
-    to_write = {path.removeprefix("src/").partition("/")[0].removesuffix(".py") for path in problem.own_files}
-    if module in to_write or module == SOLUTION_MODULE:
-        return None
-    return module if module in _COMMON_PACKAGES or _imports(problem, module) else None
-
-
-def _imports(problem: Problem, module: str) -> bool:
-    name = rf"{re.escape(module)}\b"
-    statement = re.compile(rf"^[ \t]*(?:from {name}\S* import\b|import (?:[\w., ]+, ?)?{name})", re.MULTILINE)
-    return any(statement.search(text) for text in (problem.prompt, problem.tests, problem.solution) if text)
 
 
 def _newer_csharp(problem: Problem, sample: Sample, verdict: Verdict) -> str | None:

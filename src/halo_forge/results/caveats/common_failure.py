@@ -12,10 +12,10 @@ from halo_forge.answers.extract import with_answer_language
 from halo_forge.errors import option_of
 from halo_forge.results.caveats.answer_faults import is_code_cut
 from halo_forge.results.caveats.base import Affected, by_frequency
-from halo_forge.results.caveats.machine import may_lack_package
 from halo_forge.results.schema import CommonFailure
 from halo_forge.types import Anomaly, FinishReason, Language, Match, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
+from halo_forge.verifiers.missing_modules import may_lack_package
 
 _MIN_SHARE = 0.9  # fraction of the judged samples that must fail for the same reason
 _MIN_SAMPLES = 3
