@@ -24,7 +24,8 @@ def missing_module(problem: Problem, verdict: Verdict) -> str | None:
     """The module that ended the answer, if installing a package could help."""
     # A crash in a custom command is a wrong answer. It counts only under $PYTHON, to which --python applies.
     uses_python = problem.custom is not None and "PYTHON" in problem.custom.command
-    if not (verdict.outcome is Outcome.RUNTIME_ERROR or uses_python):
+    has_exception = re.search(r"^(ModuleNotFound|Import)Error: ", verdict.detail, re.MULTILINE) is not None
+    if not (verdict.outcome is Outcome.RUNTIME_ERROR or (uses_python and has_exception)):
         return None
 
     error = _NEW_TRACEBACK.split(verdict.detail)[-1]
