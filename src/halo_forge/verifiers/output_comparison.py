@@ -71,6 +71,10 @@ class CheckerError(JudgeError):
     """The checker or interactor of a problem gave no verdict."""
 
 
+class CheckerCrash(CheckerError):
+    """The checker or interactor ended with an exception or a signal, which an answer's output may have caused."""
+
+
 def difference(expected: str, actual: bytes, comparison: OutputComparison) -> str | None:
     """A description of the first difference that matters under `comparison`, or ``None``."""
     expected_bytes = expected.encode("utf-8", "surrogatepass")
@@ -270,7 +274,7 @@ def judge_cases(
             execution, failed = judge(case)
         except CheckerError as error:
             if first_failure is None:
-                raise CheckerError(f"{prefix}{error}") from error
+                raise type(error)(f"{prefix}{error}") from error
             break
         cpu_s += execution.cpu_s
         if failed is None:

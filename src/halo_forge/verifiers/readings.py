@@ -9,7 +9,6 @@ from __future__ import annotations
 import ast
 import re
 import warnings
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -19,17 +18,16 @@ from halo_forge.answers.extract import extract_program, labelled_language
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.own_functions import functions_to_call, only_defines
 from halo_forge.answers.requested_part import mentions_program
-from halo_forge.errors import JudgeError
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.calls import called_function
 from halo_forge.types.languages import named_languages
 from halo_forge.verifiers.inside.source import UNPARSABLE
 from halo_forge.verifiers.python.harness import calling, with_harness
+from halo_forge.verifiers.references import Verify, reference_passes
 
 if TYPE_CHECKING:
     from halo_forge.verifiers.base import Verifier
 
-Verify = Callable[[Problem, Sample], Verdict]
 
 _MAX_PARSED_CHARS = 200_000
 _OUR_REQUEST = "\n\nWrite it "  # starts the paragraph that a data set's reader appends to a prompt
@@ -63,11 +61,7 @@ def _confirmed(verify: Verify, languages: frozenset[Language], problem: Problem)
     usual = [number for number in range(len(readings)) if number not in reserved]
 
     def passes(number: int) -> bool:
-        if problem.solution is None:
-            return False
-        with suppress(JudgeError):  # the reference may need a package that answers do not
-            return verify(readings[number], Sample(problem.id, 0, problem.solution, problem.solution_form)).passed
-        return False
+        return reference_passes(verify, readings[number])
 
     def confirm() -> list[int]:
         return list(filter(passes, usual)) or list(filter(passes, reserved))[:1] or usual

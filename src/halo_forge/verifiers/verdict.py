@@ -7,13 +7,16 @@ import os
 import re
 import traceback
 from dataclasses import replace
+from functools import partial
 
 from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.errors import Cancelled, ClusterLost, JudgeError, NeedsOneProcess, UnusableTests
 from halo_forge.types import Anomaly, FinishReason, Match, Outcome, Problem, Sample, Verdict
 from halo_forge.types.verdict import ErrorCause
 from halo_forge.verifiers.base import Verifier
+from halo_forge.verifiers.output_comparison import CheckerCrash
 from halo_forge.verifiers.readings import verify_as_meant
+from halo_forge.verifiers.references import Verify, reference_passes
 
 _log = logging.getLogger(__name__)
 _CAUSES = {UnusableTests: ErrorCause.UNUSABLE_TESTS, NeedsOneProcess: ErrorCause.NEEDS_ONE_PROCESS}
@@ -30,7 +33,7 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
 
     def verify(reading: Problem, answer: Sample) -> Verdict:
         reading = _without_windows_line_ends(reading)
-        return _with_requested_errors(reading, verifier.verify(reading, answer))
+        return _with_requested_errors(reading, _blaming_unreadable_output(verifier.verify, reading, answer))
 
     try:
         if problem.fault is not None:  # the problem itself is broken
@@ -50,6 +53,17 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         location = f"{os.path.basename(frame.filename)}:{frame.lineno}"
         reason, cause = f"{type(error).__name__}: {error} ({location})", None
     return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=reason, cause=cause)
+
+
+def _blaming_unreadable_output(verify: Verify, problem: Problem, sample: Sample) -> Verdict:
+    """The verdict of `verify`. An answer that crashes the checker is wrong if that checker accepts the reference."""
+    try:
+        return verify(problem, sample)
+    except CheckerCrash as crash:
+        if not problem.cached("_accepts_reference", partial(reference_passes, verify, problem)):
+            raise
+        detail = f"the reference's output can be read, but not this one; {crash}"
+        return Verdict(sample.problem_id, sample.index, Outcome.WRONG_ANSWER, compiled=True, detail=detail)
 
 
 def _without_windows_line_ends(problem: Problem) -> Problem:

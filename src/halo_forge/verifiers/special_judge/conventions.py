@@ -7,13 +7,14 @@ A convention fixes the arguments and the exit statuses. Sources: the ICPC (Katti
 from __future__ import annotations
 
 import re
+import signal
 from dataclasses import dataclass, replace
 
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.sandbox.base import RESULT_PATH, Command
 from halo_forge.types import Case, Checker, Convention, Execution, Outcome, Problem
 from halo_forge.verifiers.base import JudgeContext, failure, shorten
-from halo_forge.verifiers.output_comparison import CheckerError, Failure
+from halo_forge.verifiers.output_comparison import CheckerCrash, CheckerError, Failure
 from halo_forge.verifiers.special_judge.build import start_command
 
 _INPUT = "case/input"
@@ -33,6 +34,8 @@ _TESTLIB_WRONG = (1, 2, 4, 8)  # wrong answer, presentation error, output left o
 _TESTLIB_POINTS = 7
 _POINTS = re.compile(r"(?:points )?(\d+(?:\.\d+)?)")  # "points 12.5 …", the start of testlib's message
 _CRASH = re.compile(rb"Traceback \(most recent call last\)|Exception in thread|  File \"")  # crashes also exit with 1
+_CRASH_SIGNALS = (signal.SIGABRT, signal.SIGSEGV, signal.SIGFPE)
+_OF_SIGNAL = 128  # a shell adds this to the signal that ended its command
 _NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?")
 _OPEN_R1_FULL_POINTS = (1, 100)  # its checkers use both scales
 _POINTS_TOLERANCE = 1e-6
@@ -113,13 +116,11 @@ class SpecialJudge:
     def _crashed_on_malformed_output(self, case: Case, output: bytes, execution: Execution) -> bool:
         """Whether the checker crashed on malformed output. We assume so if it accepts the expected output.
 
-        The Python checkers of data sets parse an output without validating it, and their own judges count an exception
-        as a wrong answer. If such answers got no verdict, they would be left out of every pass rate.
+        Many checkers parse an output without validating it, and the judges of data sets count an exception as a wrong
+        answer. If such answers got no verdict, they would be left out of every pass rate.
         """
         expected = _encode(case.expected_output)
-        is_lax = self.checker.convention in (Convention.FUNCTION, Convention.OPEN_R1)
-        has_crashed = execution.exit_code == 1 and _CRASH.search(execution.stderr) is not None
-        if not is_lax or not has_crashed or output == expected:
+        if not _has_crashed(execution) or output == expected:
             return False
         try:
             return self.verdict(case, self.context.run(self.command(case, expected))) is None
@@ -209,7 +210,17 @@ class SpecialJudge:
         failed = failure(execution, self.start.limits)
         how = f"exit status 0\n{_text(execution.stderr)}" if failed is None else failed[1]
         who = f"the {self.role} of the problem ({self.checker.convention.value})"
-        return CheckerError(shorten(f"{who} gave no verdict: {how}\n{feedback}"))
+        kind = CheckerCrash if _has_crashed(execution) else CheckerError
+        return kind(shorten(f"{who} gave no verdict: {how}\n{feedback}"))
+
+
+def _has_crashed(execution: Execution) -> bool:
+    """Whether a checker ended with an exception, or with a signal of its own making. A limit is no crash."""
+    if execution.killed_by is not None:
+        return False
+    if execution.exit_code == 1:
+        return _CRASH.search(execution.stderr) is not None
+    return (execution.signal or (execution.exit_code or 0) - _OF_SIGNAL) in _CRASH_SIGNALS
 
 
 def _feedback_files(result: bytes) -> dict[str, str]:
