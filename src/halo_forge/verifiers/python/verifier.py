@@ -44,11 +44,13 @@ from halo_forge.verifiers.forgery import describe_python_forgery
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.python.batches import PARSED, run_in_batches
 from halo_forge.verifiers.python.harness import with_harness
+from halo_forge.verifiers.python.idle_lines import with_assertions
 from halo_forge.verifiers.python.in_function import in_function
 from halo_forge.verifiers.python.processes import runs_in_process
 from halo_forge.verifiers.python.reports import SuiteRun, read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python.suites import compile_suite, framework_of, skip_asserts, suite_fields
 from halo_forge.verifiers.python.two_passes import judge_in_two_passes
+from halo_forge.verifiers.references import reference_passes
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 from halo_forge.verifiers.tools.shipped import pytest_packages
 
@@ -103,7 +105,7 @@ class PythonVerifier:
         if problem.test_style not in _SUITE_STYLES:
             return self._judge_whole_program(problem, problem.program_of(code, sample.form), builder)
 
-        problem = with_harness(problem)
+        problem = with_harness(self._without_idle_lines(problem))
         if sample.form is not SampleForm.PROGRAM:
             code = without_examples(problem, code)
         if not runs_in_process(problem):
@@ -111,6 +113,20 @@ class PythonVerifier:
         if problem.in_process or not problem.for_training:
             return self._judge_tests(replace(problem, in_process=True), code, builder).verdict
         return judge_in_two_passes(problem, code, partial(self._judge_tests, code=code, builder=builder))
+
+    def _without_idle_lines(self, problem: Problem) -> Problem:
+        """The problem with assertions in place of its bare comparisons, unless published scores rest on its tests."""
+        if problem.has_fixed_standard or problem.calls is not None or problem.tests is None:
+            return problem
+        if (tests := with_assertions(problem.tests)) == problem.tests:
+            return problem
+
+        # Such a line has never failed, so its author has not noticed if it is wrong.
+        repaired = replace(problem, tests=tests)
+        is_right = problem.solution is None or problem.cached(
+            "_idle_lines_hold", partial(reference_passes, self.verify, repaired)
+        )
+        return repaired if is_right else problem
 
     def _judge_whole_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
         verdict = self._judge_program(problem, source, builder)

@@ -1,0 +1,77 @@
+"""Turns lines of Python tests that look like checks but never fail into assertions, such as ``f(1) == 2``.
+
+The problem and its hash stay as they are. Only the suite that is run changes, and it keeps its line numbers.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+import warnings
+from itertools import accumulate
+
+from halo_forge._util import python_syntax
+from halo_forge._util.caching.lru import LruCache
+from halo_forge.verifiers.inside.source import UNPARSABLE
+
+_MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
+# A suite is parsed only if a statement has "assert (", or has a comparison and does not start with "assert".
+_MAY_BE_IDLE = re.compile(r"assert[ \t]*\(|(?:^|;)[ \t]*+(?!assert\b)[^;\n]*(?:[=!]=|[<>]|\bi[sn]\b)", re.MULTILINE)
+
+
+@LruCache
+def with_assertions(tests: str) -> str:
+    """The suite with an assertion in place of each line like ``f(1) == 2`` or ``assert (f(1) == 2, "message")``."""
+    if len(tests) > _MAX_CHARS or not _MAY_BE_IDLE.search(tests):
+        return tests
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            nodes = list(ast.walk(python_syntax.parse(tests)))
+    except UNPARSABLE:  # the tester reports it
+        return tests
+
+    expects_failures = "xfail" in tests or "expectedFailure" in tests  # any comparison may then be there to raise
+    guarded = set(nodes) if expects_failures else _may_raise_on_purpose(nodes)
+    statements = [node for node in nodes if isinstance(node, ast.Assert) or node not in guarded]
+
+    # Positions count bytes. The last statement is replaced first, so that those of the others stay valid.
+    source = bytearray(tests.encode())
+    line_starts = [0, *accumulate(map(len, source.splitlines(keepends=True)))]
+    for node in sorted((one for one in statements if isinstance(one, ast.stmt)), key=_position, reverse=True):
+        if (assertion := _meant_assertion(node)) is not None:
+            last_line = node.end_lineno or node.lineno
+            start, end = line_starts[node.lineno - 1], line_starts[last_line - 1]
+            text = ast.unparse(assertion).replace(" ", " " + "\\\n" * (last_line - node.lineno), 1)
+            source[start + node.col_offset : end + (node.end_col_offset or 0)] = text.encode()
+    return source.decode()
+
+
+def _position(statement: ast.stmt) -> tuple[int, int]:
+    return statement.lineno, statement.col_offset
+
+
+def _meant_assertion(statement: ast.stmt) -> ast.Assert | None:
+    """What an idle statement clearly stands for. That is unknown for ``assert (f(1), 2)``."""
+    match statement:
+        case ast.Expr(value=ast.Compare() as test):
+            return ast.Assert(test)
+        case ast.Expr(value=ast.Tuple(elts=parts)) | ast.Assert(test=ast.Tuple(elts=parts)) if parts:
+            if all(isinstance(part, ast.Compare) for part in parts):
+                return ast.Assert(ast.BoolOp(ast.And(), parts))
+            if len(parts) == 2 and isinstance(parts[0], ast.Compare):
+                return ast.Assert(*parts)
+    return None
+
+
+def _may_raise_on_purpose(nodes: list[ast.AST]) -> set[ast.AST]:
+    """The code in ``try`` and ``with``, in functions that are passed on, and what it calls."""
+    callees = {node.func for node in nodes if isinstance(node, ast.Call)}
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
+    kinds = ast.Try | ast.TryStar | ast.With | ast.AsyncWith | ast.Name | ast.Attribute
+    roots: list[ast.AST] = [node for node in nodes if isinstance(node, kinds) and node not in callees]
+    guarded: set[ast.AST] = set()
+    while new := {node for root in roots for node in ast.walk(root)} - guarded:
+        guarded |= new
+        names = {getattr(node, "id", None) or getattr(node, "attr", None) for node in new}
+        roots = [function for function in functions if function.name in names]
+    return guarded
