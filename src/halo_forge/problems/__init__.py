@@ -24,11 +24,12 @@ from halo_forge.problems.records.keys import Keys
 from halo_forge.problems.selection import Selection
 
 OFFERED = """
-    base cases.habits checks.fingerprints checks.set_warnings checks.shown_tests exercism.polyglot exercism.tracks
-    ground_truth ids jsonl own_files.loaders projects.commits projects.masked_functions projects.objects projects.tree
-    records.code_prompts records.fields records.gaps records.judging records.keys records.unpack references registry
-    rows samples samples.formats selection sets.benchmarks sets.composed sets.easy_go sets.humaneval sets.infilling
-    sets.long_context sets.mbxp sets.swe_bench spill storage.hub storage.prepared task_edits wire
+    base cases.habits checks.fingerprints checks.screening checks.set_warnings checks.shown_tests checks.vacuous_tests
+    exercism.polyglot exercism.tracks ground_truth ids jsonl own_files.loaders projects.commits
+    projects.masked_functions projects.objects projects.tree records.code_prompts records.fields records.gaps
+    records.judging records.keys records.unpack references registry rows samples samples.formats selection
+    sets.benchmarks sets.composed sets.easy_go sets.humaneval sets.infilling sets.long_context sets.mbxp sets.swe_bench
+    spill storage.hub storage.prepared task_edits vacuous wire
 """
 
 __all__ = ["ProblemSet", "load_problems", "problem_set_names"]

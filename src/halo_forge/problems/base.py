@@ -94,6 +94,11 @@ class ProblemSet:
         return problems_hash(self.problems)
 
     @property
+    def is_own(self) -> bool:
+        """Whether the problems were read from a user's file or rows, which are no copy of a published benchmark."""
+        return self.reading is not None and not self.reading.is_benchmark
+
+    @property
     def period(self) -> tuple[str, str] | None:
         """The first and the last day of the problems' contests, if they have any."""
         days = [self.dates[problem.id] for problem in self.problems if problem.id in self.dates]

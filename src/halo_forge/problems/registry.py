@@ -44,6 +44,7 @@ from halo_forge.problems.sets import (
 from halo_forge.problems.sets.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.storage import hub
 from halo_forge.problems.storage.prepared import load_prepared
+from halo_forge.problems.vacuous import without_vacuous_problems
 from halo_forge.types import JSONObject, Problem
 
 SET_FILE = "problems.jsonl"  # the problem file of a set that is a directory with source trees
@@ -140,7 +141,7 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     """The problems of a built-in set, a plug-in's set or a file; see `halo_forge.problems.load_problems`."""
     loaded = _load(name_or_path, selection)
     if not (is_built_in(name_or_path) or is_known_set(name_or_path)):
-        return loaded
+        return without_vacuous_problems(loaded)
     return replace(loaded, problems=tuple(problem.with_fixed_standard() for problem in loaded.problems))
 
 
@@ -188,7 +189,8 @@ def load_rows(given: Sequence[Mapping[str, Any]], selection: Selection = ALL) ->
     first_prompt = [row.get("prompt", row) for row in given[:1]]
     name = f"problems-{hashlib.sha256(ascii(first_prompt).encode()).hexdigest()[:6]}"
     records = (Record(number, dict(row), "item") for number, row in enumerate(given, 1))
-    return _build(name, "a list", records, Source("prompts", ProblemFileError, _known_columns()), selection)
+    source = Source("prompts", ProblemFileError, _known_columns())
+    return without_vacuous_problems(_build(name, "a list", records, source, selection))
 
 
 def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
@@ -336,13 +338,19 @@ def _reading(row: JSONObject, form: Format, keys: Keys) -> Reading:
     form = form if form.of_record is None else form.of_record(row)
     names = {key: key for key in form.keys if row.get(key) is not None}
     names |= {new: old for old, new in form.renamed(row).items()}
-    usual = (next((names[key] for key in part if key in names), None) for part in _USUAL_KEYS)
-    found = Reading(*usual) if form.reading is None else form.reading(row)
+    usual = [next((names[key] for key in part if key in names), None) for part in _USUAL_KEYS]
+    found = Reading(usual[0], usual[1], usual[2]) if form.reading is None else form.reading(row)
 
     parts = (found.prompt, found.tests, found.reference)
     unread = {key: value for key, value in row.items() if key not in (*parts, *keys.used)}
     prompt, tests, reference = (part and keys.fields.get(part, part).replace("\\n", "\n") for part in parts)
-    return Reading(prompt, tests, reference, likely_key(unread, REFERENCE_WORDS))
+    return Reading(prompt, tests, reference, likely_key(unread, REFERENCE_WORDS), _is_benchmark(row, form))
+
+
+def _is_benchmark(row: JSONObject, form: Format) -> bool:
+    if form is humaneval.FORMAT:  # many users write their own problems in it, so the id has to be like CPP/0 too
+        return "/" in str(row.get("task_id"))
+    return form is not rows.FORMAT and any(form is known for known in rows.FORMATS.values())
 
 
 def set_name(name: str) -> str:

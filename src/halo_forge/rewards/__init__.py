@@ -15,12 +15,13 @@ All functions of a process share one `Judge`.
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 import threading
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any
 
@@ -35,6 +36,7 @@ from halo_forge.rewards.opened_thinking import with_opened_thinking
 from halo_forge.rewards.queries import answer_of
 from halo_forge.rewards.row_warnings import RowWarnings
 from halo_forge.rewards.settings import RewardSettings
+from halo_forge.rewards.vacuous_rows import VacuousRows
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
 from halo_forge.verifiers.python.suites import is_unconfirmed
 
@@ -51,6 +53,7 @@ _DROPPED_IF_EMPTY = set(TEST_KEYS) - {"expected_output"}
 _VERL_CODE_SOURCES = ("apps", "codecontests", "codeforces", "taco")  # verl would run these without a sandbox
 _judge_lock = threading.Lock()
 _row_warnings = RowWarnings()
+_vacuous_rows = VacuousRows()
 
 
 def code_reward(
@@ -157,6 +160,7 @@ class _Batch:
     answers: dict[int, str] = field(default_factory=dict)
     problems: dict[int, Problem] = field(default_factory=dict)
     verdicts: dict[int, Verdict] = field(default_factory=dict)
+    vacuous: set[int] = field(default_factory=set)  # the rows whose tests cannot fail
 
     @classmethod
     def of(
@@ -215,23 +219,26 @@ class _Batch:
 
     def judge_all(self, *, retry: bool = False) -> None:
         """Judge the answers. With `retry`, a missing verdict is retried once."""
-        stubs, suspects = self._inspect()
-        if stubs:
-            _row_warnings.after_stubs(_shared_judge().batch(stubs, suspects))
+        self._inspect()
         for _ in range(2 if retry else 1):
             if rows := list(filter(self.lacks_verdict, self.problems)):
                 self.verdicts.update(zip(rows, _shared_judge().batch(*self._arguments(rows)), strict=True))
 
     async def ajudge_all(self, *, retry: bool = False) -> None:
-        stubs, suspects = self._inspect()
-        if stubs:
-            _row_warnings.after_stubs(await _shared_judge().abatch(stubs, suspects))
+        await asyncio.to_thread(self._inspect)
         for _ in range(2 if retry else 1):
             if rows := list(filter(self.lacks_verdict, self.problems)):
                 self.verdicts.update(zip(rows, await _shared_judge().abatch(*self._arguments(rows)), strict=True))
 
-    def _inspect(self) -> tuple[list[str], list[Problem]]:
-        return _row_warnings.inspect((self.rows[row], problem) for row, problem in self.problems.items())
+    def _inspect(self) -> None:
+        """Warn about new rows, and give those whose tests cannot fail a fault, so that they get no verdict."""
+        _row_warnings.inspect((self.rows[row], problem) for row, problem in self.problems.items())
+
+        faults = _vacuous_rows.faults(self.problems.values(), _shared_judge)
+        for row, problem in self.problems.items():
+            if problem.hash in faults:
+                self.problems[row] = replace(problem, fault=faults[problem.hash])
+                self.vacuous.add(row)
 
     def lacks_verdict(self, row: int) -> bool:
         return row not in self.verdicts or self.verdicts[row].score is None
@@ -257,6 +264,8 @@ class _Batch:
         reward = self.reward(row) if row in self.verdicts else self.settings.no_verdict
         if reward is not None:
             return float(reward)
+        if row in self.vacuous:  # equal rewards teach nothing, and an error would end the training
+            return 0.0
         if row not in self.verdicts:
             raise _no_tests_error(self.rows[row])
         if (fault := self.problems[row].fault) is not None:  # why the problem cannot be judged

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from halo_forge.problems.checks import set_warnings
 from halo_forge.problems.rows import findings_of
-from halo_forge.types import JSONObject, Problem, Verdict
+from halo_forge.types import JSONObject, Problem
 
 _log = logging.getLogger(__name__)
 _MAX_INSPECTED = 1000  # problems; a training may have millions, and each row comes again in every epoch
@@ -20,8 +20,8 @@ class RowWarnings:
         self._inspected: set[int] = set()
         self._said: set[str] = set()
 
-    def inspect(self, rows: Iterable[tuple[JSONObject, Problem]]) -> tuple[list[str], list[Problem]]:
-        """Warn about new rows. Returns stubs and their problems, whose verdicts `after_stubs` needs."""
+    def inspect(self, rows: Iterable[tuple[JSONObject, Problem]]) -> None:
+        """Warn about new rows."""
         new = []
         for row, problem in rows:
             key = hash((problem.prompt, problem.tests, problem.cases[:1], *row))
@@ -33,12 +33,6 @@ class RowWarnings:
 
         for what, _, _ in set_warnings.findings_in(new):
             self._say(f"in a row, {what}")
-        suspects = [problem for problem in new if set_warnings.stub_to_try(problem)]
-        return list(map(set_warnings.stub_to_try, suspects)), suspects
-
-    def after_stubs(self, verdicts: Sequence[Verdict]) -> None:
-        if any(verdict.passed for verdict in verdicts):
-            self._say(f"in a row, {set_warnings.STUB_PASSES}")
 
     def _say(self, warning: str) -> None:
         if warning not in self._said:

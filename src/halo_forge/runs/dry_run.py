@@ -20,7 +20,7 @@ from halo_forge.runs.from_model.model_plan import Planner
 from halo_forge.runs.from_model.model_request import ModelRequest
 from halo_forge.runs.from_model.model_work import ModelWork
 from halo_forge.runs.from_model.opened_model import open_model, refuse_too_large
-from halo_forge.runs.session.failing_references import checking_references, warn_about_set
+from halo_forge.runs.session.failing_references import warn_about_set, with_screening
 from halo_forge.runs.session.inputs import ChosenProblems, preview_problems
 from halo_forge.runs.session.judging import Judging, open_judging
 from halo_forge.runs.session.outputs import Outputs, check_writable, declare_named_output
@@ -39,10 +39,9 @@ def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRu
     if spec.samples_file is not None:
         return DryRun((_scoring_plan(spec, chosen, listener, cancel),), ())
     request = ModelRequest.of(spec, chosen, listener)
-    with (
-        open_judging(chosen.problems, spec, listener, cancel, dry_run=True) as judging,
-        checking_references(judging, listener),
-    ):
+    with open_judging(chosen.problems, spec, listener, cancel, dry_run=True) as opened:
+        judging = with_screening(opened, spec, request.output, listener)
+        warn_about_set(judging, listener, before_requests=True)
         run, workload = check_and_plan(request, judging, listener, cancel)
         return DryRun((run,), (workload.precision(chosen.problems.name),))
 
@@ -88,8 +87,9 @@ def _plan(
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
     source = FromFile(spec, chosen, listener, cancel)
     counts = source.counts()
-    with open_judging(chosen.problems, spec, listener, cancel, dry_run=True, answered=counts) as judging:
+    with open_judging(chosen.problems, spec, listener, cancel, dry_run=True, answered=counts) as opened:
         check_outputs(spec, source.output, chosen)
+        judging = with_screening(opened, spec, source.output, listener)
         warn_about_set(judging, listener)
         resumption = FileWork.of(source, spec, chosen, judging).resumption
         resumption.check()

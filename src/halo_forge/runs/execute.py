@@ -37,7 +37,7 @@ from halo_forge.runs.from_model.tries import add_tries
 from halo_forge.runs.resuming.identity import add_sandbox
 from halo_forge.runs.session.costs import with_spending
 from halo_forge.runs.session.counts import Counts
-from halo_forge.runs.session.failing_references import checking_references, warn_about_set, with_failing_references
+from halo_forge.runs.session.failing_references import warn_about_set, with_failing_references, with_screening
 from halo_forge.runs.session.inputs import choose_problems
 from halo_forge.runs.session.judging import Judging, measure_hardware, open_judging, read_hardware_sessions
 from halo_forge.runs.session.narrowing import narrowing_note
@@ -104,24 +104,25 @@ def _remaining_work(
     chosen = choose_problems(spec)
     if spec.samples_file is not None:
         file = FromFile(spec, chosen, listener, cancel)
-        with open_judging(chosen.problems, spec, listener, cancel, answered=file.answered) as judging:
+        with open_judging(chosen.problems, spec, listener, cancel, answered=file.answered) as opened:
+            judging = with_screening(opened, spec, file.output, listener)
             scoring = FileWork.of(file, spec, chosen, judging)
             warn_about_set(judging, listener)
             yield scoring
         return
 
     if not spec.policy.asks_model:
-        with open_judging(in_order_of_run(chosen.problems, spec), spec, listener, cancel) as judging:
-            yield UpdateWork.of(spec, RunFiles.of(Path(str(spec.output))), judging)
+        output = Path(str(spec.output))
+        with open_judging(in_order_of_run(chosen.problems, spec), spec, listener, cancel) as opened:
+            yield UpdateWork.of(spec, RunFiles.of(output), with_screening(opened, spec, output, listener))
         return
 
     request = ModelRequest.of(spec, chosen, listener)
-    with (
-        open_judging(chosen.problems, spec, listener, cancel) as judging,
-        _work_of_model(request, judging, listener, cancel, quotas) as work,
-    ):
-        is_new = spec.fresh or not work.resumption.stored
-        with checking_references(judging, listener) if is_new and spec.policy.reviews_set_up else nullcontext():
+    with open_judging(chosen.problems, spec, listener, cancel) as opened:
+        judging = with_screening(opened, spec, request.output, listener)
+        with _work_of_model(request, judging, listener, cancel, quotas) as work:
+            if (spec.fresh or not work.resumption.stored) and spec.policy.reviews_set_up:
+                warn_about_set(judging, listener, before_requests=True)
             yield work
 
 
@@ -183,6 +184,8 @@ def _complete(work: RunWork, session: Session) -> WorkDone:
 
 def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -> Result:
     store, problems = session.store, work.judging.problems
+    if (screener := work.judging.screener) is not None:  # it may have found more faults during the run
+        problems = screener.with_faults(problems)
     scope, beginning = _counted_part(work, store, done) or (work.scope, None)
     # Times and hardware were measured for the whole run, so a part of it gets none.
     is_whole = beginning is None and not _count_outside(work.scope, store)
@@ -206,7 +209,9 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
         with_all_tries = add_tries(_before_try(result, cut[0]), problems, store, work.prices)
     result = with_all_tries
     result = with_spending(result, store.files, work.prices)
-    return result if session.cancel.is_set() else with_failing_references(result, work.judging, spec, session.listener)
+    if session.cancel.is_set():
+        return result
+    return with_failing_references(result, work.judging, spec, session.listener, session.limit.deadline)
 
 
 def _before_try(result: Result, number: int) -> Result:

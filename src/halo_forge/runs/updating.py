@@ -192,7 +192,9 @@ class UpdateWork(RunWork):
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         samples = self.scope.samples
-        return judged if samples is None else with_unjudgeable(judged, self.judging.problems.problems, samples)
+        if samples is None:
+            return super().counted(judged)
+        return with_unjudgeable(judged, self.judging.problems.problems, samples)
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         return human_eval_lines(self.judging.problems.problems, self.judgeable.of(store.read_judged()))

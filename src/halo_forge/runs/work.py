@@ -6,10 +6,11 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain
 
 from halo_forge.errors import Cancelled, EngineError, pluralise
+from halo_forge.problems.vacuous import is_vacuous
 from halo_forge.results.schema import Result
 from halo_forge.runs.resuming.resume import Resumption
 from halo_forge.runs.session.counts import Counts
@@ -20,7 +21,7 @@ from halo_forge.store import JudgedSample, RunStore, Scope
 from halo_forge.store.order import SampleOrder
 from halo_forge.store.record import ModelRecord, RunRecord
 from halo_forge.store.running import UnfinishedAnswers
-from halo_forge.types import Caveat, JSONObject, Prices
+from halo_forge.types import Caveat, JSONObject, Outcome, Prices, Verdict
 from halo_forge.types.events import Listener, Note
 
 
@@ -120,7 +121,16 @@ class RunWork(ABC):
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         """The samples that the result counts, given the stored ones in `scope`."""
-        return judged
+        # A verdict may be from before its problem was left out. A failed set-up leaves earlier verdicts valid.
+        left_out = {problem.id: problem.fault for problem in self.judging.problems.problems if is_vacuous(problem)}
+        left_out |= {} if self.judging.screener is None else self.judging.screener.faults
+
+        for stored in judged:
+            if (fault := left_out.get(stored.sample.problem_id)) is None:
+                yield stored
+            else:
+                error = Verdict(*stored.sample.key, Outcome.JUDGE_ERROR, compiled=None, detail=fault)
+                yield replace(stored, verdict=error)
 
     @abstractmethod
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:

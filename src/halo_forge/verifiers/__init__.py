@@ -3,6 +3,7 @@
 OFFERED = """
     base compiled config feedback forgery frameworks.messages frameworks.reports inside.names inside.source
     inside.syntax joining joining.includes joining.modules languages.bash languages.c languages.csharp languages.java
-    languages.javascript names python.harness python.processes python.suites readings registry safe_errors special_judge
-    special_judge.interaction tools.installed tools.interpreter tools.shell tools.shipped verdict
+    languages.javascript names python.harness python.idle_lines python.processes python.suites readings references
+    registry safe_errors special_judge special_judge.interaction tools.installed tools.interpreter tools.shell
+    tools.shipped verdict
 """

@@ -8,7 +8,9 @@ import pytest
 
 import halo_forge as hf
 from halo_forge.results.schema import Result
+from halo_forge.runs.session import failing_references
 from support.problems.problem_files import write
+from support.runs.running import run
 
 pytestmark = pytest.mark.usefixtures("sandbox")
 
@@ -32,8 +34,19 @@ def result(tmp_path_factory: pytest.TempPathFactory) -> Result:
     return hf.score(file, prompts=file, workers=1, output=folder / "r.json")
 
 
-def test_only_an_unsolved_problem_whose_reference_fails_is_named(result: Result) -> None:
-    (caveat,) = (caveat for caveat in result.caveats if caveat.kind == "reference_fails")
+def test_a_problem_whose_reference_fails_is_left_out_whether_it_is_solved_or_not(result: Result) -> None:
+    (caveat,) = (caveat for caveat in result.caveats if caveat.kind == "unjudgeable")
+    assert (caveat.problems, list(result.problems or {})) == (2, ["hard"])
+
+
+def test_a_run_that_keeps_its_problems_names_only_an_unsolved_one_whose_reference_fails(
+    result: Result, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(failing_references, "runs_tests", lambda _: False)
+    file = str(Path(result.path).with_name("rows.jsonl"))
+    kept, _ = run(samples_file=file, prompts=file, output=tmp_path / "r.json")
+
+    (caveat,) = (caveat for caveat in kept.caveats if caveat.kind == "reference_fails")
     assert "1 unsolved problem (broken)" in caveat.what
 
 
@@ -41,5 +54,5 @@ def test_the_tool_lists_an_answer_that_passes_in_another_reading(result: Result)
     command = [sys.executable, "-m", "tools.readings", result.path]
     assert subprocess.check_output(command, cwd=Path(__file__).parents[3], text=True).splitlines() == [
         "hard #0: wrong_answer, but passes: block 1, as a whole",
-        "1 of 2 failed answers pass in another reading",
+        "1 of 1 failed answers pass in another reading",
     ]

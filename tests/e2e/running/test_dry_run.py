@@ -79,7 +79,8 @@ def test_it_counts_what_is_stored_and_refuses_what_the_run_would_refuse(ready: C
 
 
 def test_both_runs_warn_of_long_references_and_prompts(halo: CommandLine) -> None:
-    halo.write("set.jsonl", PROBLEMS[0] | {"solution": "x = 1\n" * 400}, PROBLEMS[1] | {"prompt": "Why? " * 900})
+    reference = "x = 1\n" * 398 + "print(1 - 1)"
+    halo.write("set.jsonl", PROBLEMS[0] | {"solution": reference}, PROBLEMS[1] | {"prompt": "Why? " * 900})
     with serving(context=1000) as server:
         command = (*RUN, "-m", server.url, "-n", "1", "--max-tokens", "512")
         for answer in (dry(halo, *command)[1], halo(*command)):

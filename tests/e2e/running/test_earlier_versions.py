@@ -109,13 +109,14 @@ def test_a_run_of_version_1_0_resumes_with_its_own_prompts(old: CommandLine) -> 
         refused = old(*run, "-m", server.url, "--prompt-revision", "2")
         assert "sampling.prompt_revision: 1 there, 2 now" in refused.complaint
         resumed = old(*run, "-m", server.url)
-    assert resumed.status == 0, resumed.err
+    assert resumed.status == 3, resumed.err
+    assert "problem 'untested' has no tests" in resumed.out
     assert "keeps revision 1 of the prompts" in resumed.err
     assert "whether the server still has the same weights was not checked" in resumed.err
     prompts = {
         (line["problem_id"], line["text"].rpartition(" ")[0]) for line in old.lines(f"{SIXTH}/functions.samples.jsonl")
     }
-    assert (len(server.asked), len(prompts)) == (3, 3)
+    assert (len(server.asked), len(prompts)) == (2, 2)
 
 
 def test_a_set_of_tasks_from_commits_works_and_grows(old: CommandLine) -> None:

@@ -67,7 +67,7 @@ def _problem(number: int, edits: set[str]) -> JSONObject:
         "tests": _CAPTURING.format(f"assert {name}() == {number + ('expected' in edits)}"),
     }
     keys: dict[str, JSONObject] = {
-        "reference": {"solution": "def misspelled():\n    pass"},
+        "reference": {"solution": "def misspelled():\n    to be written"},  # a program would cost its problem
         "in_process": {"in_process": False},
         "category": {"category": "other"},
         "temperature": {"temperature": 0.5},

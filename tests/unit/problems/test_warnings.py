@@ -15,7 +15,7 @@ from support.problems.problem_files import write
 pytestmark = pytest.mark.extended
 
 SUM = {"prompt": "Print the sum.", "language": "c"}
-UNTESTED = "no tests: every answer that compiles passes"
+UNTESTED = "no tests"
 
 
 def warnings(folder: Path, *records: dict[str, Any]) -> tuple[str, ...]:
@@ -27,8 +27,10 @@ def test_a_misspelt_output_leaves_problems_without_tests(tmp_path: Path) -> None
     loaded = load_problems(write(tmp_path / "p.jsonl", *records))
     what = f"the key 'expected_ouput', which is not read, and {UNTESTED}"
     advice = "'expected_output' was probably meant; add --key expected_output=expected_ouput"
-    assert loaded.caveats == (Caveat("unread_key", f"2 problems have {what}", advice, 2),)
-    assert loaded.limited(1).caveats == (Caveat("unread_key", f"1 problem has {what}", advice, 1),)
+    for chosen, count, subject in ((loaded, 2, "2 problems have"), (loaded.limited(1), 1, "1 problem has")):
+        unread, left_out = chosen.caveats
+        assert unread == Caveat("unread_key", f"{subject} {what}", advice, count)
+        assert (left_out.kind, left_out.problems) == ("unjudgeable", count)
     assert loaded.only(["line-3"]).caveats == ()
 
 

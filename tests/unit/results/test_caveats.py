@@ -10,7 +10,6 @@ from rich.console import Console
 
 from halo_forge.comparison.resources import RESOURCES
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.checks.vacuous_tests import has_vacuous_test
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.report.content.agent_text import effort_lines
 from halo_forge.report.terminal.result import next_steps, render
@@ -183,73 +182,6 @@ def test_problems_without_tests_are_named_only_among_others_that_have_some() -> 
     assert kinds(mixed) == [("no_tests", 1, 2)]
     assert "'p9'" in mixed.warnings[0]
     assert kinds(result(all_right(), bare)) == [("only_compiled", None, None)]
-
-
-@pytest.mark.parametrize(
-    ("tests", "is_idle"),
-    [
-        ("f(1) == 2", True),
-        ("assert f(0) == 1\ndef test_b():\n    f(1) == 2", True),
-        ("assert (f(1) == 2, 'message')", True),
-        ("print(f(1) == 2)\nprint(f(2) == 3)", True),
-        ("def test_a():\n    print(f(1) == 2)", True),
-        ("f(1) != 2", True),
-        ("f(1) == 2, 'message'", True),
-        ("2 == f(1)", True),
-        ("r = f(1)\nr == 2", True),
-        ("f(\n    1,\n) == 2", True),
-        ("f(1) is None", True),
-        ("f(1) < 2", True),
-        ("from solution import f\nprint(f(1) == 2)", True),
-        ("try:\n    assert (f(1) == 2, 'message')\nfinally:\n    pass", True),
-        ("import a\n'''\nf(1) == 2\n'''", False),
-        ("assert (f(1), f(2)) == (2, 3)", False),
-        ("assert (\n    f(1) == 2\n), 'message'", False),
-        ("print(f(1) == 2)\nassert f(1) == 2", False),
-        ("with pytest.raises(TypeError):\n    f(1) == 2", False),
-        pytest.param("if a: pass\n" + "elif b: pass\n" * 600 + "else:\n    f(1) == 2", True, id="long elif"),
-        ("assert (f(1) ==", False),
-        ("def check(c): assert (c(1), 2)", True),
-        ("assert a; f(2)==3", True),
-        ("f(1) in(1,2)", True),
-        ('"Tests of f."\nprint(f(1) == 2)', True),
-    ],
-)
-def test_a_test_that_cannot_fail_is_named(tests: str, is_idle: bool) -> None:
-    problems = [*PROBLEMS[:9], Problem("p9", "p", Language.PYTHON, tests=tests, in_process=False)]
-    assert kinds(result(all_right(), problems)) == ([("idle_tests", 1, 2)] if is_idle else [])
-
-
-@pytest.mark.parametrize(
-    ("tests", "is_idle"),
-    [
-        ("async def test_a():\n    async with raises(TypeError):\n        f(1) < 2", False),
-        ("try:\n    f(1) < 2\nexcept* TypeError:\n    pass", False),
-        ("def test_a(self):\n    def less():\n        f(1) < 2\n    self.assertRaises(TypeError, less)", False),
-        ("def less():\n    f(1) < 2\nwith raises(TypeError):\n    less()", False),
-        ("async def less():\n    await f(1) < 2\nwith raises(TypeError):\n    run(less())", False),
-        ("def less(self):\n    f(1) < 2\ndef test_a(self):\n    self.assertRaises(TypeError, self.less)", False),
-        ("def less():\n    f(1) < 2\nassert raises(TypeError, function=less)", False),
-        ("def less():\n    f(1) < 2\nfor one in [less]:\n    with raises(TypeError):\n        one()", False),
-        ("def less():\n    f(1) < 2\ndef both():\n    less()\nwith raises(TypeError):\n    both()", False),
-        ("@pytest.mark.xfail(raises=TypeError, strict=True)\ndef test_a():\n    f(1) < 2", False),
-        ("@pytest.mark.xfail\ndef test_a():\n    f(1) < 2", False),
-        ("class T:\n    @unittest.expectedFailure\n    def test_a(self):\n        f(1) < 2", False),
-        ("class T:\n    @expectedFailure\n    def test_a(self):\n        f(1) < 2", False),
-        ("pytestmark = pytest.mark.xfail\ndef test_a():\n    f(1) < 2", False),
-        ("@pytest.mark.xfail\nclass TestA:\n    def test_a(self):\n        f(1) < 2", False),
-        ("@pytest.mark.timeout(1)\ndef test_a():\n    f(1) < 2", True),
-        ("def check(candidate):\n    candidate(1) == 2\ncheck(f)", True),
-        ("def check(candidate):\n    print(candidate(1) == 2)\ncheck(f)", True),
-        ("def check(candidate):\n    assert candidate(1)\nprint(f(1) == 2)\ncheck(f)", False),
-        ("for n in (1, 2):\n    print('ok' if f(n) == n else 'FAILED')", True),
-        ("def same(n):\n    return f(n) == n\nsame(1)", True),
-        ("def check(candidate):\n    return candidate(1) == 2", False),
-        ("from checks import *  # the tests are in that module", False),
-    ],
-)
-def test_a_suite_that_can_fail_by_an_exception_is_not_idle(tests: str, is_idle: bool) -> None:
-    assert has_vacuous_test(tests) is is_idle
 
 
 @pytest.mark.parametrize(("commands", "is_suspect"), [(("date", "date"), True), (("date", "date -u"), False)])

@@ -193,8 +193,6 @@ def test_a_doubt_that_only_prose_could_settle_leaves_no_answer_out(
 @pytest.mark.parametrize(
     ("keys", "warning"),
     [
-        ({"tests": "print(f(3) == 9)"}, "a test cannot fail"),
-        ({"tests": "try:\n    assert f(3) == 9\nexcept Exception:\n    pass"}, "does nothing passes"),
         ({"tests": "assert f(3) == 9", "extended": ["assert f(2) == 4"]}, "'extended', which is not read"),
         ({"test_cases": [{"input": [3], "output": [9]}]}, "taken as written"),
         ({"test_cases": [{"input": [n], "output": [n * n]} for n in range(4)]}, "either meaning"),

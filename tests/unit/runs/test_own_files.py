@@ -79,12 +79,6 @@ def test_cases_that_a_plain_call_cannot_express_get_a_warning(key: str, task: st
     assert [one.kind for one in load_problems("p.jsonl").caveats] == ["plain_calls"] * bool(task)
 
 
-def test_a_failing_reference_is_announced_only_at_the_first_start() -> None:
-    write_lines("p.jsonl", [problem("a", solution=WRONG)])
-    assert "1 of 1 checked reference did not pass" in str(run()[1].notes)
-    assert "checked reference" not in str(run(samples=3)[1].notes)
-
-
 @pytest.mark.parametrize(
     ("function", "row", "keys"),
     [

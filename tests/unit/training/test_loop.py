@@ -1143,6 +1143,19 @@ def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, mo
     sampling.process.close()
 
 
+@pytest.mark.extended
+def test_a_held_out_problem_whose_reference_fails_stops_no_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_lines("p.jsonl", [problem_row("a"), problem_row("b", solution="echo no")])
+    write_answers(a=["echo ok"], b=["echo ok"])
+    Path("ids").write_text("a\nb")
+
+    sampling = runner(replace(PLAN, settings=SCRIPTED), tmp_path)
+    sampling.sample(Path("scripted:m.jsonl"), "p.jsonl", Path("ids"), Sampling(1, 0.7), 0, Path("baseline.json"))
+    sampling.process.close()
+    assert is_complete(Path("baseline.json"))
+
+
 @pytest.mark.parametrize(("second_problem", "stops"), [("a", False), ("b", True)])
 def test_a_judge_error_in_a_later_try_stops_a_run_once_for_each_problem(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, second_problem: str, stops: bool

@@ -54,7 +54,7 @@ PARTS: Mapping[str, CachePart] = {
     "toolchains": CachePart("what compilers need for every program, and links to your tools"),
     "checkers": CachePart("compiled checkers and interactors", "the oldest above 1 GiB"),
     "testlib": CachePart("the header testlib.h"),
-    "references": CachePart("which references have passed"),
+    "references": CachePart("which references have passed or failed"),
     "problems": CachePart(
         "the converted problems of large sets", "those of changed files, and the oldest above 20 GiB"
     ),

@@ -20,6 +20,7 @@ from halo_forge.host import program, shell_quote
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.checks.shown_tests import shown_tests_warning
 from halo_forge.problems.registry import is_built_in
+from halo_forge.problems.vacuous import with_vacuous_problems
 from halo_forge.report.terminal.progress import Display
 from halo_forge.report.terminal.result import plain_table
 from halo_forge.runs.fields import parse_keys
@@ -53,7 +54,7 @@ def check_set(options: CheckOptions) -> int:
     settings = JudgingSettings(**given_options(options, JudgingSettings.model_fields))
     if options.output in ("-", ""):
         raise UserError(f"--output {quote_path(options.output)}: name a new file for the ids, such as keep.txt")
-    problems = in_language_of(settings.verifier, load_chosen(options))
+    problems = in_language_of(settings.verifier, with_vacuous_problems(load_chosen(options)))  # they get findings
     with stoppable() as cancel, open_judging(problems, settings, Display(err()), cancel) as judging:
         files = _audit_files(options, problems)
         show_example(judging.problems)

@@ -29,7 +29,7 @@ MAX_LISTED_KEYS = 8  # a note lists at most this many ignored keys
 _MIN_SIMILARITY = 0.8  # similarity, from 0 to 1, at which a key counts as a misspelling of a known key
 _MAX_FAULTS = 3  # a caveat quotes the errors of at most this many unjudgeable problems
 _CODE_AFTER_THE_ANSWER = "right_context"  # CrossCodeEval's key
-_NO_TESTS_WARNING = ", and no tests: every answer that compiles passes"
+_NO_TESTS_WARNING = ", and no tests"
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")  # splits camelCase and snake_case
 _TEST_WORDS = r"(unit|py)?tests?|(test)?cases|testcase|assert(s|ions?)?|expected|checker|interactor"

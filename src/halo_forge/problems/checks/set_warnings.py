@@ -9,21 +9,18 @@ from functools import partial
 from halo_forge._util.caching.facts import remembered
 from halo_forge.errors import first_few, pluralise
 from halo_forge.problems.cases.habits import apps_readings
-from halo_forge.problems.checks.vacuous_tests import has_vacuous_test
+from halo_forge.problems.checks.vacuous_tests import only_prints
 from halo_forge.solvers.naming import tested_names
 from halo_forge.types import Language, Problem
 from halo_forge.types.calls import OWN_SUITE_START
 from halo_forge.verifiers.readings import rival_languages
 
-STUB_PASSES = "a function that does nothing passes the tests"
-STUB_ADVICE = "make them fail with assert; if a file has the tests under another key, name it with --key tests=KEY"
 _MAX_LISTED = 3
 _COMPARES = re.compile(r"\bassert\b.*== *+(?!None|null)|assert\w*Equal\(")
 
 
-@remembered(bool)
 def has_idle_test(problem: Problem) -> bool:
-    return problem.language is Language.PYTHON and problem.calls is None and has_vacuous_test(problem.tests or "")
+    return problem.language is Language.PYTHON and problem.fault is None and only_prints(problem)
 
 
 def _may_be_calls(problem: Problem) -> bool:
@@ -43,7 +40,6 @@ def _may_have_habits(problem: Problem, *, are_accepted: bool) -> bool:
 
 
 _CHECKS: dict[Callable[[Problem], bool], tuple[str, str]] = {
-    has_idle_test: ("a test cannot fail", "write it as: assert f(1) == 2, 'message'"),
     _has_doubtful_language: (
         "the prompt names only another language than the one that is assumed",
         "state it with --key language=NAME",
@@ -87,8 +83,8 @@ def stub_to_try(problem: Problem) -> str:
     return python_stub(problem)
 
 
-def python_stub(problem: Problem) -> str:
-    """Functions that do nothing, with the names that the tests use; empty if those are unknown."""
+def python_stub(problem: Problem, result: str = "None") -> str:
+    """Functions that only return `result`, with the names that the tests use; empty if those are unknown."""
     names = (name.rpartition(".") for name in tested_names(problem))
     parts = ((f"class {owner}:\n    " if owner else "", name) for owner, _, name in names)
-    return "".join(f"{start}def {name}(*args, **kwargs): return None\n" for start, name in parts)
+    return "".join(f"{start}def {name}(*args, **kwargs): return {result}\n" for start, name in parts)

@@ -28,12 +28,14 @@ class Reading:
 
     Attributes:
         unread_reference: a key that is not read, and whose name suggests a reference.
+        is_benchmark: whether the file is laid out like a published benchmark, whose harness counts every problem.
     """
 
     prompt: str | None
     tests: str | None
     reference: str | None
     unread_reference: str | None = None
+    is_benchmark: bool = False
 
     def lines(self, name: str, problems: Sequence[Problem]) -> Iterator[str]:
         """The reading of the set `name`. The `problems` have their final language, which --verifier may decide."""

@@ -6,7 +6,7 @@ import contextlib
 import os
 import threading
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import islice
@@ -32,7 +32,7 @@ from halo_forge.runs.session.judging import Judging, RemainingWork, judge_all
 from halo_forge.runs.session.outputs import Outputs, to_human_eval
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
-from halo_forge.store import GeneratedSample, RunFiles, RunStore, Scope, Times
+from halo_forge.store import GeneratedSample, JudgedSample, RunFiles, RunStore, Scope, Times
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import started_run
 from halo_forge.store.record import ModelRecord, RunRecord, SamplesFileRecord
@@ -226,9 +226,9 @@ class FromFile:
             names.setdefault(raw.sample.problem_id, raw.record.get(MODEL_KEY))
         return {problem: name for problem, name in names.items() if isinstance(name, str) and name}
 
-    def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
+    def result_lines(self, counted: Iterable[JudgedSample]) -> Iterator[JSONObject]:
         """The lines of ``--results-jsonl``: the samples in the order of their file, each with its outcome."""
-        verdicts = {judged.sample.key: to_human_eval(judged.verdict) for judged in store.read_judged()}
+        verdicts = {judged.sample.key: to_human_eval(judged.verdict) for judged in counted}
         for raw in self._raw_samples():
             yield {**raw.record, **verdicts[raw.sample.key]}
 
@@ -274,4 +274,4 @@ class FileWork(RunWork):
         return (Note(f"note: {fact}; to score a part of the set, give --only"),)
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
-        return self.file.result_lines(store)
+        return self.file.result_lines(self.counted(store.read_judged()))

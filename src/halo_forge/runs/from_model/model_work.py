@@ -194,8 +194,12 @@ def _learn_context(model: OpenedModel, listener: Listener, cancel: threading.Eve
 
 
 def _with_failed_set_ups(model: OpenedModel, judging: Judging, listener: Listener) -> ProblemSet:
-    """Mark the problems whose set-up failed, so that nothing is generated for them, unless they have stored samples."""
-    problems = model.request.chosen.problems
+    """Mark the problems whose set-up failed, so that nothing is generated for them, unless they have stored samples.
+
+    A problem that screening has left out is always marked, because its stored verdicts mean nothing.
+    """
+    left_out = {} if judging.screener is None else judging.screener.faults
+    problems = mark_unjudgeable(model.request.chosen.problems, left_out, allow_all=True)
     sound = {problem.id for problem in problems.problems if problem.fault is None}
     faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in sound}
     for problem_id, fault in faults.items():

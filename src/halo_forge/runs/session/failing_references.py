@@ -1,27 +1,35 @@
-"""Judges references, in case the tests or our reading of them are at fault. It warns, and changes no verdict.
+"""Checks a run's set, in case its tests or our reading of them are at fault.
 
-A few are judged at the start of a run, and those of the unsolved problems at its end. This is for users' own problems,
-and for named sets whose references depend on the installed Python. `warn_about_set` says what needs no reference.
+`with_screening` leaves such problems out of a user's set, and `warn_about_set` says what is only doubtful. A named set
+keeps all its problems, so `with_failing_references` names the unsolved ones whose reference fails too.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from itertools import compress
+from pathlib import Path
 
 from halo_forge._util.readers.loader_names import without_function
-from halo_forge.errors import pluralise, quote
+from halo_forge.errors import UserError, pluralise
 from halo_forge.problems.checks import set_warnings
+from halo_forge.problems.checks.screening import needs_screening
 from halo_forge.problems.spill import size_of_tests
 from halo_forge.results.schema import Result
-from halo_forge.runs.session.judging import Judging
+from halo_forge.runs.session.judging import Judging, runs_tests
+from halo_forge.runs.session.screening import Screener
 from halo_forge.runs.session.stubs import judge_stub
+from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.spec import RunSpec
-from halo_forge.types import Caveat, Problem, Sample, TestStyle, Verdict
+from halo_forge.store import RunFiles
+from halo_forge.store.files import store_errors
+from halo_forge.store.resume import peek
+from halo_forge.types import Caveat, Problem, TestStyle
 from halo_forge.types.events import Listener, Note, waiting
 from halo_forge.types.project import Dependencies, Project
 from halo_forge.verifiers.verdict import judge
@@ -29,12 +37,51 @@ from halo_forge.verifiers.verdict import judge
 REFERENCE_FAILS = "reference_fails"
 _MAX_LISTED = 3
 _ADVICE = "halo-forge data check shows why"
-_EARLY_REFERENCES = 3
 _MAX_QUICK_CHARS = 8000  # of tests that take no time to run
 _MAX_FETCHED = 200  # problems that are inspected of a set from the hub, which may have millions
 _EARLY_STUBS = 3
-_MAX_STUBS = 20
-_MAX_DELAY_S = 1.5  # slower references are judged while the model loads or answers
+_MAX_DELAY_S = 10.0  # of the first token; the remaining problems are screened when their samples are judged
+_MAX_DELAY_SHARE = 0.1  # of --max-time
+
+
+def with_screening(judging: Judging, spec: RunSpec, output: Path, listener: Listener) -> Judging:
+    """`judging` with a `Screener`, and with the faults that it finds ahead of the run whose result is `output`.
+
+    Raises `UserError` if no problem is left.
+    """
+    problems, starts_over = judging.problems, spec.fresh or spec.rejudge
+    leaves_out = problems.is_own and runs_tests(spec.verifier) and _has_own_rules(judging, spec)
+    screener = Screener(
+        partial(judge, judging.verifier),
+        judging.config.limits,
+        judging.identity() | {"on_cluster": judging.cluster is not None},
+        leaves_out=leaves_out,
+        trusts_failures=not starts_over,
+    )
+
+    if leaves_out and any(map(needs_screening, problems.problems)):
+        with store_errors(output):  # stored verdicts count without being judged again
+            judged = set() if starts_over else {name for name, _ in peek(RunFiles.of(output)).judged}
+        seconds = _MAX_DELAY_S if spec.max_seconds is None else min(_MAX_DELAY_S, _MAX_DELAY_SHARE * spec.max_seconds)
+        with waiting(listener, "checking the problems' tests"):
+            screener.screen_ahead(problems.problems, judged, seconds, judging.workers)
+        if judging.cluster is not None:  # references are not samples of the run
+            judging.cluster.reset_counts()
+
+    problems = screener.with_faults(problems)
+    if leaves_out and spec.shard is None and all(problem.fault for problem in problems.problems):
+        raise UserError(f"no problem can be judged: {problems.problems[0].fault}")
+    return replace(judging, problems=problems, screener=screener)
+
+
+def _has_own_rules(judging: Judging, spec: RunSpec) -> bool:
+    """Whether the run need not count the problems as another harness does, and its references are not its samples."""
+    reading = judging.problems.reading
+    if reading is not None and reading.reference == dict(spec.key).get("solution", "solution"):
+        with suppress(OSError):
+            if spec.samples_file is not None and os.path.samefile(spec.samples_file, judging.problems.source):
+                return False  # leaving out the failing "references" would leave out every wrong answer
+    return judging.protocol is None
 
 
 def warn_about_set(judging: Judging, listener: Listener, *, before_requests: bool = False) -> None:
@@ -50,30 +97,21 @@ def warnings_about_set(judging: Judging, *, before_requests: bool = True) -> Ite
         return
 
     problems = problem_set.problems[: None if problem_set.revision is None else _MAX_FETCHED]
-    findings = list(set_warnings.findings_in(problems))
-    untested = [p for p in problems if p.test_style is TestStyle.COMPILE and p.fault is None]
-    if untested and any(p.test_style is not TestStyle.COMPILE for p in problems):  # otherwise the reading says so
-        findings.append(("every answer that compiles passes", untested, "add tests, or choose the others with --only"))
-
-    for finding in (*findings, *_stub_findings(judging, problems, tries_any=before_requests)):
+    findings = (*set_warnings.findings_in(problems), *(_stub_findings(judging, problems) if before_requests else ()))
+    for finding in findings:
         yield set_warnings.sentence(*finding)
 
 
-def _stub_findings(
-    judging: Judging, problems: Sequence[Problem], *, tries_any: bool
-) -> Iterator[tuple[str, list[Problem], str]]:
-    """Try a stub on the problems that might accept it, and with `tries_any` on a few others."""
-    suspects = [p for p in problems if set_warnings.stub_to_try(p) and not set_warnings.has_idle_test(p)]
-    others = _spread(list(filter(_takes_stub, problems)), _EARLY_STUBS) if tries_any else []
-    tried = {problem.id: problem for problem in (*_spread(suspects, _MAX_STUBS), *others)}
+def _stub_findings(judging: Judging, problems: Sequence[Problem]) -> Iterator[tuple[str, list[Problem], str]]:
+    """Try a stub on a few problems, to see that their tests run at all."""
+    tried = {problem.id: problem for problem in _spread(list(filter(_takes_stub, problems)), _EARLY_STUBS)}
     with ThreadPoolExecutor(judging.local_workers) as pool:
         verdicts = list(pool.map(partial(judge_stub, judging.verifier), tried.values()))
     if judging.cluster is not None:  # stubs are not samples of the run
         judging.cluster.reset_counts()
 
-    passing = (tried[verdict.problem_id] for verdict in verdicts if verdict.passed)
-    if weak := [problem for problem in passing if not set_warnings.has_idle_test(problem)]:
-        yield set_warnings.STUB_PASSES, weak, set_warnings.STUB_ADVICE
+    if weak := [tried[verdict.problem_id] for verdict in verdicts if verdict.passed]:
+        yield "an answer that does nothing passes the tests", weak, "halo-forge data check tries all problems"
     if unjudged := [verdict for verdict in verdicts if verdict.score is None]:
         why = unjudged[0].detail.partition("\n")[0]
         what = f"a stub gets no verdict ({why})"
@@ -93,28 +131,10 @@ def _spread(problems: list[Problem], count: int) -> list[Problem]:
     return problems[:: max(1, len(problems) // count)][:count]
 
 
-@contextmanager
-def checking_references(judging: Judging, listener: Listener) -> Iterator[None]:
-    """`warn_about_set`, and then judge a few references from all over it, and warn as soon as they are done."""
-    warn_about_set(judging, listener, before_requests=True)
-    is_own_set = judging.problems.reading is not None
-    problems = [p for p in judging.problems.problems if _can_check(p, is_own_set) and not (p.is_tree or p.fault)]
-    chosen = _spread(problems, _EARLY_REFERENCES)
-
-    def check() -> None:
-        verdicts = [_judge_reference(judging, problem) for problem in chosen]
-        if failed := [verdict for verdict in verdicts if not verdict.passed]:
-            what = f"{len(failed)} of {pluralise(len(chosen), 'checked reference')} did not pass"
-            example = f"{quote(failed[0].problem_id)}: {failed[0].outcome}"
-            listener(Note.warning(f"{what} ({example}), so right answers may fail; {_ADVICE}"))
-
-    with ThreadPoolExecutor(1) as pool:
-        wait([pool.submit(check)], timeout=_MAX_DELAY_S)
-        yield
-
-
-def with_failing_references(result: Result, judging: Judging, spec: RunSpec, listener: Listener) -> Result:
-    """The result, with a caveat if the reference of an unsolved problem fails too."""
+def with_failing_references(
+    result: Result, judging: Judging, spec: RunSpec, listener: Listener, deadline: Deadline
+) -> Result:
+    """The result, with a caveat if the reference of an unsolved problem fails too. None is judged after `deadline`."""
     path = os.path.expanduser(without_function(judging.problems.source))
     is_own_set = not isinstance(spec.prompts, str) or os.path.exists(path)
     unsolved = {
@@ -123,11 +143,11 @@ def with_failing_references(result: Result, judging: Judging, spec: RunSpec, lis
     is_fetched = judging.problems.revision is not None  # its references may be older than this Python
     problems = (problem for problem in judging.problems.problems if problem.id in unsolved)
     suspects = [p for p in problems if _can_check(p, is_own_set or (is_fetched and _has_few_asserts(p)))]
-    if not suspects:
+    if not suspects or (screener := judging.screener) is None:
         return result
 
     def reference_fails(problem: Problem) -> bool:
-        return _judge_reference(judging, problem).score == 0
+        return not deadline.has_passed() and screener.screened(problem).reference_fails
 
     with waiting(listener, "judging the references of unsolved problems"), ThreadPoolExecutor(judging.workers) as pool:
         failing = [problem.id for problem in compress(suspects, pool.map(reference_fails, suspects))]
@@ -141,10 +161,6 @@ def with_failing_references(result: Result, judging: Judging, spec: RunSpec, lis
     return result.with_caveats([*result.caveats, caveat])
 
 
-def _judge_reference(judging: Judging, problem: Problem) -> Verdict:
-    return judge(judging.verifier, problem, Sample(problem.id, 0, str(problem.solution), problem.solution_form))
-
-
 def _has_few_asserts(problem: Problem) -> bool:
     return problem.test_style is TestStyle.ASSERTS and size_of_tests(problem) <= _MAX_QUICK_CHARS
 
@@ -153,5 +169,4 @@ def _can_check(problem: Problem, is_own_set: bool) -> bool:
     may_need_libraries = problem.test_style in (TestStyle.UNITTEST, TestStyle.PYTEST)
     if not (is_own_set or may_need_libraries):
         return False
-    # Training would repeat the check in each cycle, and a task in a repository may take minutes.
-    return problem.solution is not None and not problem.for_training and not problem.needs_agent
+    return problem.solution is not None and not problem.for_training and needs_screening(problem)

@@ -20,12 +20,14 @@ from halo_forge.judge.opening import open_judge
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.records.code_prompts import requested_unknown_language
 from halo_forge.problems.storage.prepared import save_facts
+from halo_forge.problems.vacuous import with_vacuous_problems
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, decode_session, encode_session
 from halo_forge.runs.session.counts import Counts, reporting
 from halo_forge.runs.session.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
 from halo_forge.runs.session.pipeline import Pipeline
 from halo_forge.runs.session.running_log import storing
+from halo_forge.runs.session.screening import Screener
 from halo_forge.runs.spec import JudgingSettings, ScoreSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunFiles, RunStore
@@ -39,6 +41,7 @@ from halo_forge.types.events import Listener, Note, NoteKind
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.config import ALWAYS_RECORDED, JudgeConfig
+from halo_forge.verifiers.names import BUILT_IN_NAMES
 from halo_forge.verifiers.registry import (
     AUTO,
     CUSTOM,
@@ -126,6 +129,7 @@ class Judging:
     nodes: NodeHosts | None = None  # the hosts for an agent's workspaces, on a Ray cluster
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
     helped: Verifier | None = None  # `verifier` with further processes for large tests, unless a cluster judges
+    screener: Screener | None = None  # in a run; see `with_screening`
 
     @property
     def answer_verifier(self) -> Verifier:
@@ -294,8 +298,15 @@ def _check_commands(problems: ProblemSet, verifier_name: str) -> None:
         raise UserError(f"problem '{without}' has no 'command' for --verifier custom; add one, or leave --verifier out")
 
 
+def runs_tests(verifier_name: str) -> bool:
+    """Whether a verifier is known to judge by the problems' tests. A plug-in may have its own rules."""
+    return verifier_name in BUILT_IN_NAMES and not compiles_only(verifier_name)
+
+
 def in_language_of(verifier_name: str, problems: ProblemSet) -> ProblemSet:
     """The problems, of which those without a stated language have that of the verifier."""
+    if not runs_tests(verifier_name):
+        problems = with_vacuous_problems(problems)
     return replace(problems, problems=tuple(with_language_of(verifier_name, problem) for problem in problems.problems))
 
 
@@ -348,7 +359,10 @@ def judge_all(
     counts.groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}
     counts.activities = judging.tasks.activities
     dedup_digest = digest if judges_by_program(judging.verifier) else None
-    pipeline = Pipeline(verifier, problems_by_id, store, counts, judging.workers, cancel, dedup_digest, work.history)
+    screened = None if judging.screener is None else judging.screener.marked
+    pipeline = Pipeline(
+        verifier, problems_by_id, store, counts, judging.workers, cancel, dedup_digest, work.history, screened
+    )
     keeping = contextlib.nullcontext() if counts.running is None else storing(counts.running, store, counts)
     try:
         with reporting(counts, listener), keeping:

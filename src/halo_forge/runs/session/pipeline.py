@@ -64,6 +64,7 @@ class Pipeline:
         cancel: set by the caller to stop the run; `run` then raises `Cancelled`.
         digest: hashes a sample's program, so that identical programs are judged once. ``None`` judges every sample.
         history: the earlier tries of a sample, in a run with several tries.
+        screened: gives a problem its `Problem.fault`, if that is found only when its first sample is judged.
     """
 
     verifier: Verifier
@@ -74,6 +75,7 @@ class Pipeline:
     cancel: threading.Event
     digest: Callable[[Problem, Sample], str | None] | None = None
     history: Callable[[Sample], tuple[Turn, ...]] | None = None
+    screened: Callable[[Problem], Problem] | None = None
     _queue: queue.Queue[GeneratedSample] = field(default_factory=lambda: queue.Queue(_QUEUE_SIZE), init=False)
     _generating: threading.Event = field(default_factory=threading.Event, init=False)
     _error: BaseException | None = field(default=None, init=False)  # stops all threads
@@ -176,6 +178,8 @@ class Pipeline:
     def _judge(self, generated: GeneratedSample) -> None:
         sample = generated.sample
         problem = self.problems[sample.problem_id]
+        if self.screened is not None:
+            problem = self.screened(problem)
         if self.history is not None:
             problem = problem.in_try(self.history(sample))
         digest = self._digest(problem, sample)
@@ -197,7 +201,7 @@ class Pipeline:
         self.observer.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:
-        if self.digest is None or why_unanswered(problem, sample) is not None:
+        if self.digest is None or problem.fault is not None or why_unanswered(problem, sample) is not None:
             return None  # an unanswered sample must not share the verdict of a real answer with the same text
         try:
             return self.digest(problem, sample)

@@ -73,7 +73,7 @@ def _rows_of_results(
     if problems and not spec.allow_in_process:
         allowed_hashes = {problem.hash for problem in without_forgeable(problems, listener, "export", "exported")}
         warn_of_passes_in_process(problems, listener)
-    if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
+    if untested := sum(problem.test_style is TestStyle.COMPILE and problem.fault is None for problem in problems):
         what = f"{untested} of {pluralise(len(problems), 'problem has', 'problems have')} no tests"
         listener(Note.warning(f"{what}, so any answer that compiles passes"))
     for result in (source.result for source in sources):

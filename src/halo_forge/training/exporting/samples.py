@@ -22,6 +22,7 @@ from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import StoreError, stop_if_cancelled
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems.checks.shown_tests import copies_shown_tests
+from halo_forge.problems.vacuous import is_vacuous
 from halo_forge.results.raft_run import Dropped
 from halo_forge.results.reading.companion_files import files_of_result
 from halo_forge.store import JudgedSample, Scope, read_samples_file
@@ -188,7 +189,7 @@ def open_index(path: Path, spec: ExportSpec, dropped: Counter[str]) -> Iterator[
 def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_format: str) -> str | None:
     """Why a format cannot use a sample, regardless of the other samples; ``None`` if it can."""
     sample, verdict = judged.sample, judged.verdict
-    if verdict.score is None:
+    if verdict.score is None or is_vacuous(problem):
         return Dropped.NOT_JUDGED
     if export_format == "sft" and not verdict.passed:
         return "failed"

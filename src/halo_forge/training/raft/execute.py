@@ -43,7 +43,7 @@ from halo_forge.results.raft_run import read_run
 from halo_forge.runs.from_model.learned import learned_by
 from halo_forge.runs.from_model.opening_notes import kept_revision_note
 from halo_forge.runs.resuming.earlier_versions import hashes_with_other_function
-from halo_forge.runs.session.failing_references import checking_references
+from halo_forge.runs.session.failing_references import warn_about_set
 from halo_forge.runs.session.inputs import download_model, read_ids, refuse_untrainable
 from halo_forge.runs.session.judging import in_language_of, open_judging
 from halo_forge.runs.session.outputs import check_writable, page_output, path_of, safe_name
@@ -237,10 +237,8 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
 
     def checked(problem_set: ProblemSet, settings: _Spec) -> Sequence[Problem]:
         """The problems with the faults that their set-up finds. A stored run's judging can't be corrected later."""
-        with (
-            open_judging(problem_set, settings, listener, cancel, dry_run=check_only) as judging,
-            checking_references(judging, listener),
-        ):
+        with open_judging(problem_set, settings, listener, cancel, dry_run=check_only) as judging:
+            warn_about_set(judging, listener, before_requests=True)
             start = dry_run and problem_set is problems.sets[0]  # a real run starts the program in its first phase
             check_agent_program(spec, judging, _output(spec, model_name="MODEL"), start=start)
             if dry_run and spec.cluster is None:

@@ -26,6 +26,7 @@ from halo_forge.errors import SampleFileError, TemplateRefused, TrainingError, p
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.checks.fingerprints import Fingerprint
 from halo_forge.problems.checks.shown_tests import copies_shown_tests
+from halo_forge.problems.vacuous import is_vacuous
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.session.inputs import id_file
 from halo_forge.store import RunFiles, files
@@ -282,12 +283,14 @@ class Cycles:
     def candidates(self, number: int, up_to: int | None = None) -> list[TrainingCandidate]:
         """The samples that cycle `number` may keep: those of all cycles up to this one, or `up_to` an earlier one."""
         cycles = range(1, (number if up_to is None else up_to) + 1)
+        vacuous = {name for name, problem in self.problems.items() if is_vacuous(problem)}
         return [
             TrainingCandidate(judged.sample, judged.verdict, cycle, self._is_of_base(cycle, trained_in=number), history)
             for cycle in cycles
             for history, judged in with_histories(
                 all_tries(self.paths.cycle(cycle).samples, self.plan.settings.max_tries)
             )
+            if judged.sample.problem_id not in vacuous
         ]
 
     def _problem(self, candidate: TrainingCandidate) -> Problem:

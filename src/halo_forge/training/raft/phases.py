@@ -444,13 +444,16 @@ class PhaseRunner:
         An error is lasting if the user has resumed this phase because of it, or an earlier phase of the same problem.
         Its id does not identify a problem, because the sets of a run may share ids.
         """
+        judged = {name for name, count in (result.problems or {}).items() if _is_fully_judged(count, spec)}
+        hashes = stored_record(RunFiles.of(Path(str(spec.output)))).problems.hashes
+        left_out = [digest for name, digest in hashes.items() if without_home(name) not in judged]
+        if any(caveat.kind == "unjudgeable" and caveat.problems == len(left_out) for caveat in result.caveats):
+            return left_out  # they are left out whatever the answers are
+
         if result.unscored >= result.samples.total:  # two such results may have no problem in common
             advice = "a problem with broken tests has to be left out of a new run, see halo-forge data check"
             raise PhaseFailed(f"{spec.output} is not complete ({advice})")
 
-        judged = {name for name, count in (result.problems or {}).items() if _is_fully_judged(count, spec)}
-        hashes = stored_record(RunFiles.of(Path(str(spec.output)))).problems.hashes
-        left_out = [digest for name, digest in hashes.items() if without_home(name) not in judged]
         records = (record for file in self.paths.root.rglob("*.phase") for record in intact_lines(file, decode_line))
         known = {digest for record in records for digest in record.get("problems", ())}
         if not (is_repeated or known.issuperset(left_out)):

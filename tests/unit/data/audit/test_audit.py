@@ -71,6 +71,7 @@ CASES = {
     "a wrong reference": (replace(DOUBLE, solution="print(3)"), AuditFinding.REFERENCE_FAILS),
     "no output": (replace(DOUBLE, cases=(Case("1", ""),), solution=None), AuditFinding.EMPTY_PASSES),
     "a call without an assertion": (replace(SIGN, tests="sign(1)\n"), AuditFinding.EMPTY_PASSES),
+    "tests that only print": (replace(SIGN, tests="print(sign(1) + 1 == 2)\n"), AuditFinding.EMPTY_PASSES),
     "one output": (replace(DOUBLE, cases=(Case("1", "2\n"), Case("01", "2"))), AuditFinding.CONSTANT_PASSES),
     "one output, in C": (
         replace(DOUBLE, language=Language.C, cases=DOUBLE.cases[:1], solution=None),
