@@ -106,8 +106,8 @@ CAVEAT_KINDS = {
     "not_official_images": CaveatKind(
         Severity.NOTE, text="the tests did not run in SWE-bench's official images (see halo-forge manual swe-bench)"
     ),
-    "no_tests": _FAULT,
-    "idle_tests": _FAULT,
+    "no_tests": _WARNING,
+    "idle_tests": _WARNING,
     "reference_fails": CaveatKind(Severity.WARNING, Merge.KEEP),
     "unread_key": _WARNING,
     "changed_cell": _WARNING,

@@ -17,6 +17,8 @@ VISIBLE_TESTS = "visible_tests"
 
 
 class NoTests(Check):
+    """In a set with tests, a problem has none only on purpose, or in a benchmark. Otherwise it is left out."""
+
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if run.result.judged_by == "compile":
             yield Caveat("only_compiled", "there are no tests, so answers were only compiled")
@@ -29,12 +31,13 @@ class NoTests(Check):
 
 
 class IdleTests(Check):
+    """Only a benchmark keeps such problems, because its own harness counts them."""
+
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if vacuous := list(filter(has_idle_test, run.problems)):
             ids = listed_ids([problem.id for problem in vacuous])
-            what = f"a test cannot fail in {run.problem_share(vacuous)} ({ids}): "
-            what += "a comparison without assert, or assert (…, …)"
-            yield run.problem_caveat("idle_tests", vacuous, what, "write it as: assert f(1) == 2, 'message'")
+            what = f"the tests of {run.problem_share(vacuous)} ({ids}) only print, and cannot fail"
+            yield run.problem_caveat("idle_tests", vacuous, what, "choose the other problems with --only")
 
 
 class NotOfficialImages(Check):
