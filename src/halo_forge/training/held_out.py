@@ -12,6 +12,7 @@ from halo_forge.errors import ProblemFileError, UserError, pluralise, quote
 from halo_forge.problems import load_problems
 from halo_forge.problems.checks.fingerprints import Fingerprint, among
 from halo_forge.problems.sets import easy_go, mbxp
+from halo_forge.problems.vacuous import is_vacuous
 from halo_forge.training.split import Split, overlap
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note
@@ -42,9 +43,15 @@ def without_own_tests(
     return _without(problems, ids)
 
 
-def without_faults(problems: Sequence[Problem], purpose: str, listener: Listener) -> tuple[Problem, ...]:
-    """The `problems` that can be judged. A test with any other would never be complete."""
-    if faulty := [problem.id for problem in problems if problem.fault is not None]:
+def without_faults(
+    problems: Sequence[Problem], purpose: str, listener: Listener, *, planned: Container[str] = ()
+) -> tuple[Problem, ...]:
+    """The `problems` that can be judged. A test with any other would never be complete.
+
+    One that any answer would pass stays if a stored run has `planned` it, so that the run resumes. No score counts it.
+    """
+    unplanned = (problem for problem in problems if not (problem.id in planned and is_vacuous(problem)))
+    if faulty := [problem.id for problem in unplanned if problem.fault is not None]:
         left_out = f"{purpose} leaves out {pluralise(len(faulty), 'problem')} that can't be judged"
         listener(Note(f"note: {left_out}, such as {quote(faulty[0])}"))
     return _without(problems, set(faulty))

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import io
+import random
 
 import pytest
 from rich.console import Console
 
 from halo_forge.comparison.board import Leaderboard
-from halo_forge.comparison.build import build_comparison
+from halo_forge.comparison.build import build_comparison, with_gate
+from halo_forge.comparison.gate import GateOutcome, Requirement, Rule
 from halo_forge.problems import ProblemSet
 from halo_forge.report.content.comparison_text import pass_at_k_cell
 from halo_forge.report.terminal.result import render
@@ -84,3 +86,21 @@ def test_a_model_does_not_rise_in_a_ranking_by_losing_answers() -> None:
     ranking = Leaderboard((1,), "filtered", ("filtered", "honest"), {"a": comparison, "b": comparison}).ranking
     assert list(ranking) == ["honest", "filtered"]
     assert (ranking["filtered"].mean.value, ranking["filtered"].mean.range) == (None, (0.5, 1))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("runs", [40, pytest.param(1000, marks=pytest.mark.nightly)])
+def test_a_gate_between_equal_models_keeps_its_level_although_one_loses_wrong_answers(runs: int) -> None:
+    draw = random.Random(0)
+
+    def model(name: str, chances: list[float], failures: str) -> Result:
+        words = ("".join("+" if draw.random() < one else draw.choice(failures) for _ in range(3)) for one in chances)
+        return measured(" ".join(words), name)
+
+    passed = 0
+    for _ in range(runs):
+        chances = [draw.random() for _ in range(40)]
+        comparison = build_comparison([model("old", chances, "-"), model("new", chances, "-?")], "old", (1,))
+        gate = with_gate(comparison, Rule(Requirement.BETTER)).gate
+        passed += gate is not None and gate.candidates[0].outcome is GateOutcome.PASSED
+    assert passed <= 0.05 * runs

@@ -38,7 +38,7 @@ from halo_forge.types.events import ignore
 from halo_forge.types.plan import Download, EnginePlan
 from support.results.comparing import write_result
 from support.results.rafting import FIGURES, QWEN3_8B
-from support.runs.running import Events, refusal, write_problems
+from support.runs.running import Events, problem, refusal, write_lines, write_problems
 from unit.training.test_agent import instance
 
 pytestmark = pytest.mark.extended
@@ -200,6 +200,18 @@ def test_training_needs_a_problem_that_can_be_judged(monkeypatch: pytest.MonkeyP
     assert "no training problem can be judged" in refusal(
         execute._choose_problems, RaftSpec(model="m", prompts="p"), ignore
     )
+
+
+def test_a_stored_run_keeps_an_untested_problem_in_its_plan(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    write_lines("p.jsonl", [problem("a"), problem("untested", cases=None)])
+    write_problems("xyz", "train.jsonl")
+    spec = FullSpec(model="m", prompts="p.jsonl", train_prompts="train.jsonl", dev_share=0, output="run")
+    assert [one.id for one in execute._choose_problems(spec, ignore).parts.test] == ["a"]
+
+    write_lines("run/plan.json", [{"train": list("xyz"), "test": ["a", "untested"]}])
+    tested = execute._choose_problems(spec, ignore).parts.test
+    assert [(one.id, one.fault is None) for one in tested] == [("a", True), ("untested", False)]
 
 
 def test_a_group_is_one_observation(tmp_path: Path) -> None:

@@ -407,8 +407,9 @@ def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool = Fals
     test_share = spec.test_share if isinstance(spec, FullSpec) and train_prompts is None else 0.0
     parts = split(sets[-1].problems, spec.seed, dev=spec.dev_share, test=test_share)
     test = parts.test if train_prompts is None else sets[0].problems
-    dev = without_faults(parts.dev, "the dev set", listener)
-    parts = Split(parts.train, dev, without_faults(test, "the test set", listener))
+    planned = frozenset() if stored is None else stored.held_out
+    dev = without_faults(parts.dev, "the dev set", listener, planned=planned)
+    parts = Split(parts.train, dev, without_faults(test, "the test set", listener, planned=planned))
     if test and not parts.test:
         raise UserError(f"--prompts {name}: no test problem can be judged; see why with halo-forge data check")
     if all(problem.fault is not None for problem in parts.train):

@@ -44,6 +44,7 @@ class StoredDefaults:
     max_tokens: int | None
     train: frozenset[str]  # the ids of the problems to train on
     derived: Defaults = field(default_factory=dict)
+    held_out: frozenset[str] = frozenset()  # the ids of the dev and test problems
 
 
 def stored_defaults(paths: RunPaths) -> StoredDefaults | None:
@@ -57,6 +58,7 @@ def stored_defaults(paths: RunPaths) -> StoredDefaults | None:
         max_tokens=stored.settings.max_tokens,
         train=frozenset(stored.train),
         derived={name: Default(*pair) for name, pair in stored.defaults.items()},
+        held_out=frozenset((*stored.dev, *stored.test)),
     )
 
 
