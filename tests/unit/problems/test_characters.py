@@ -74,7 +74,7 @@ def test_other_texts_stay_as_they_are(tests: str | None) -> None:
 def test_a_prompt_keeps_its_words(tmp_path: Path) -> None:
     words, code = load(
         tmp_path,
-        {"prompt": "Print \ud83d or \0.", "language": "c"},
+        {"prompt": "Print \ud83d or \0.", "language": "c", "needs_main": True},
         {**GOOD, "prompt": "def f():\n    # \ud83d\n    return '\0'\n", "prompt_is_code": True},
     ).problems
     assert words.prompt == "Print \ufffd or \ufffd."

@@ -60,7 +60,7 @@ def test_the_cheapest_and_the_fastest_are_chosen_among_the_leaders() -> None:
 
 @pytest.mark.parametrize(
     ("passed", "samples", "severity"),
-    [(20, 5, Severity.NOTE), (20, 38, Severity.FAULT), (57, 1, Severity.NOTE), (59, 2, Severity.FAULT)],
+    [(20, 5, Severity.NOTE), (20, 38, Severity.WARNING), (57, 1, Severity.NOTE), (59, 2, Severity.WARNING)],
 )
 def test_a_caveat_is_a_warning_only_if_it_could_change_the_answer(
     passed: int, samples: int, severity: Severity
