@@ -87,6 +87,7 @@ CONVERSATIONS = {
 }
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("settings", CONVERSATIONS.values(), ids=CONVERSATIONS)
 def test_llama_cpp_renders_the_same_prompt(
     settings: SamplingSettings, small_directory: Path, small_server: str
@@ -118,8 +119,8 @@ def test_transformers_says_the_same(
         assert found is not None or said[problem.id].token_ids == tuple(expected)
 
 
+@pytest.mark.nightly
 @prompts
-@pytest.mark.nightly(after=1)
 @both_styles
 def test_openvino_says_the_same(asked: Asked, style: PromptStyle, reference: Reference, model_directory: Path) -> None:
     pytest.importorskip("openvino", reason="engine openvino is not installed")

@@ -141,6 +141,7 @@ def test_a_servers_stream_is_closed_after_the_code(llama_server: str, api: str) 
         assert (sample.n_tokens, is_estimate) == ((3, False) if api == "chat/completions" else (11, True))
 
 
+@pytest.mark.nightly
 @pytest.mark.engines("transformers")
 def test_transformers_stops_after_the_code_of_a_real_answer(model_directory: Path) -> None:
     from halo_forge.models.transformers.engine import TransformersEngine

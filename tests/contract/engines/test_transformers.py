@@ -194,6 +194,7 @@ for limit in (used + 400_000_000, -1):
 """
 
 
+@pytest.mark.nightly
 def test_out_of_memory_halves_the_batch_and_changes_nothing(small_directory: Path, tmp_path: Path) -> None:
     """With a model that is quick, has large keys and values, and is never in doubt between two words."""
     words = dict.fromkeys(range(50, 60), 0.1)

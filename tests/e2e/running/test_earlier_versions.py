@@ -194,6 +194,7 @@ def test_a_run_of_version_1_2_resumes_with_its_token_limit(old: CommandLine) -> 
     assert old.json(f"{EIGHTH}/stdin.json")["run"]["sampling"]["max_tokens"] == 512
 
 
+@pytest.mark.nightly
 @pytest.mark.engines("trl")
 def test_a_training_of_version_1_2_resumes_with_its_token_limit(old: CommandLine) -> None:
     """It was killed when its only cycle started to train."""

@@ -125,6 +125,7 @@ def test_unlike_ranks_learn_what_one_process_does(machine: Machine, alone: int, 
     assert [one["loss"] for one in first["steps"]] == pytest.approx([one["loss"] for one in second["steps"]], abs=1e-4)
 
 
+@pytest.mark.nightly
 def test_weights_that_do_not_fit_one_card_are_sharded(machine: Machine, alone: int) -> None:
     assert "sharded over 2 GPUs" in machine(f"{SFT} --gpus 2 -o sharded", SIMULATED_FAULT="small").err
     assert machine.adapter_gap("one", "sharded") < 1e-4
@@ -162,7 +163,7 @@ def test_weights_that_do_not_load_get_advice(machine: Machine) -> None:
     assert "--load-in-4bit or --train-gpus 2" in machine(f"{SFT} -o full", status=2, SIMULATED_FREE_MB="0.1").complaint
 
 
-@pytest.mark.nightly(cases=["SIGKILL"])
+@pytest.mark.nightly
 @pytest.mark.parametrize("name", ["SIGINT", "SIGKILL"])
 def test_a_signal_ends_all_ranks_and_one_process_resumes(machine: Machine, alone: int, name: str) -> None:
     machine.halo.write("cards.log")

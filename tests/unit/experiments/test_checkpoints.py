@@ -98,7 +98,7 @@ def test_compare_follows_the_steps_and_notices_equal_weights() -> None:
     assert "base.json and checkpoint-500.json have the same weights" in comparison.remarks
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 @pytest.mark.engines("peft")
 def test_a_curve_grows_and_keeps_deleted_checkpoints(small_directory: Path) -> None:
     write_problems(["a"])
