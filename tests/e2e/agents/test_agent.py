@@ -208,8 +208,8 @@ def test_a_killed_run_does_not_pay_again_for_any_step(halo: CommandLine) -> None
 def test_a_failure_of_the_server_is_no_verdict_and_the_episode_continues(halo: CommandLine) -> None:
     answer, _ = play(halo, {"a": [FIX, error(400, "The runner has unexpectedly stopped")], "b": [FIX]})
     assert (answer.status, samples(halo)["a"]["outcome"]) == (3, "judge_error")
-    assert (halo.json("r.json")["pass_at_k"]["1"], halo.json("r.json")["worst_case_pass_at_1"]) == (1, 0.5)
-    assert "pass@1 is 50.0% if all samples without a verdict fail" in " ".join(answer.out.split())
+    assert (halo.json("r.json")["pass_at_k"]["1"], halo.json("r.json")["worst_case_pass_at_1"]) == (None, 0.5)
+    assert "pass@1 is between 50.0% if they all failed and 100.0% if all passed" in " ".join(answer.out.split())
     answer, asked = play(halo, {"a": [FIX], "b": []})
     assert (answer.status, samples(halo)["a"]["outcome"], list(map(step_number, asked))) == (0, "accepted", [1])
 
