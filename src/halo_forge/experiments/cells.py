@@ -26,12 +26,15 @@ from halo_forge.experiments.suite_file import Suite
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
 from halo_forge.results.reading.find import load_results
+from halo_forge.results.revisions import has_other_revision
 from halo_forge.results.schema import Result
 from halo_forge.runs.session.costs import remaining_limit
 from halo_forge.runs.session.outputs import write_file
 from halo_forge.runs.session.publish import track_result
 from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.updating import UpdateSpec
+from halo_forge.store import RunFiles
 from halo_forge.store.order import MIN_PROBLEMS
 from halo_forge.types.events import (
     Event,
@@ -67,9 +70,15 @@ class Cells:
         self._generated: set[int] = set()  # the counts in the progress of the latest run
 
     def keep(self, cell: Cell) -> bool:
-        """Take a cell's stored result, if that is complete."""
+        """Take a cell's stored result, if that is complete. Verdicts of another judge are replaced first."""
         if (stored := self._checked.kept[title_of(*cell)]) is None:
             return False
+
+        if has_other_revision(stored) and RunFiles.of(Path(stored.path)).samples.exists():
+            self._models[cell] = self._model(cell, UpdateSpec)  # its server may be gone, or have another model now
+            self.run(cell)
+            return True
+
         self._listener(Note(f"{self._heading(cell)}: complete{_unchecked_server_remark(stored)}"))
         track_result(stored, self._specs[cell].track, self._listener, self._cancel)  # a tracker may have failed
         self._results[cell] = stored
@@ -133,7 +142,7 @@ class Cells:
             results = {cell: result for cell, result in results.items() if not any(result is one for one in stopped)}
         return results, {cell: self._failures[cell] for cell in self._specs if cell in self._failures}
 
-    def _model(self, cell: Cell) -> SampledModel:
+    def _model(self, cell: Cell, kind: type[RunSpec] = RoundSpec) -> SampledModel:
         spec, title, shown = self._specs[cell], title_of(*cell), set[object]()
         if callable(spec.model):
             spec = spec.model_copy(update={"model": _with_engine_errors(spec.model)})
@@ -148,7 +157,7 @@ class Cells:
                 shown.add(key)
             forward(event)
 
-        return SampledModel(title, spec, listen, self._cancel, self._checked.earlier[title], (), kind=RoundSpec)
+        return SampledModel(title, spec, listen, self._cancel, self._checked.earlier[title], (), kind=kind)
 
     def _fail(self, cell: Cell, why: str) -> None:
         self._failures[cell] = why

@@ -47,7 +47,6 @@ from halo_forge.store.resume import requeue_judged
 from halo_forge.types import Caveat, Problem
 from halo_forge.types.episode import LIMIT_ENDINGS
 from halo_forge.types.events import Event, Listener, Note, NoteKind, Progress, ignore
-from halo_forge.version import JUDGE_REVISION
 
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
 _LATER_STAGE_OVERRIDES = {"fresh": False, "rejudge": False, "retry_refused": False}
@@ -107,7 +106,7 @@ class SampledModel:
                 _copy_run(earlier, own)
                 if self.spec.max_cost is not None or earlier.spending.exists():
                     write_file(own.spending, b"")  # another command has paid for these samples
-                if self.spec.rejudge or self._has_outdated_verdicts(own):
+                if self.spec.rejudge or self._has_other_tests(own):
                     _discard_verdicts(own)
                 result = self._resume_with_current_verdicts(settings)
             except BaseException as error:
@@ -126,13 +125,10 @@ class SampledModel:
                 return result
         return None
 
-    def _has_outdated_verdicts(self, copy: RunFiles) -> bool:
+    def _has_other_tests(self, copy: RunFiles) -> bool:
         """Later stages count too, because a resumed decision no longer knows that its run is a copy."""
         stored = stored_record(copy).problems
-        if not all(is_judged_alike(problem, stored) for problem in self.problems):
-            return True
-        lines = (line for run in (copy, *copy.of_all_tries()) for line in intact_lines(run.samples, decode_line))
-        return any(line.get("judge_revision") != JUDGE_REVISION for line in lines)
+        return not all(is_judged_alike(problem, stored) for problem in self.problems)
 
     def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
         """Resume the run. Judge its answers again if its verdicts came from other settings."""
@@ -145,10 +141,10 @@ class SampledModel:
 
     def _forward_event(self, event: Event) -> None:
         self._has_started |= isinstance(event, Progress)
-        is_about_stage = isinstance(event, Note) and event.kind in (NoteKind.PARTIAL_RUN, NoteKind.OLD_VERDICTS)
+        is_about_stage = isinstance(event, Note) and event.kind is NoteKind.PARTIAL_RUN
         is_outdated_soon = is_about_stage and self.kind is StageSpec
         is_repeated = isinstance(event, Note) and event.kind is NoteKind.READING and self._has_started
-        if not (is_outdated_soon or is_repeated):  # the first kinds are only about one stage
+        if not (is_outdated_soon or is_repeated):  # the first kind is only about one stage
             self.listener(event)
 
 

@@ -219,6 +219,8 @@ def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_h
     with contextlib.suppress(OSError, ResultFileError, IndexError):
         is_recorded = complete_line(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes()
         result = load_results([str(spec.output)]).results[0]
+        if has_other_revision(result) and result.max_tries > 1 and request.files.samples.exists():
+            return None  # new verdicts decide which later tries the model is asked for
         if is_recorded or _fits_from_other_release(result, request, judging):
             # Without its samples, a run could not be resumed.
             return result if not request.files.samples.exists() or has_its_verdicts(result) else None

@@ -95,7 +95,7 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
         resumption.check()
         problems = [problem for problem in judging.problems.problems if problem.id in counts]
         judgeable = {problem.id: counts[problem.id] for problem in problems if problem.fault is None}
-        run = source.plan(judgeable, starts_over=resumption.starts_over)
+        run = source.plan(judgeable, keeps_verdicts=not (resumption.starts_over or resumption.rejudges))
         return _add_judging_set_up(run, problems, spec, judging)
 
 

@@ -16,7 +16,7 @@ class RunPolicy:
         is_own_command: whether the options are those of ``benchmark run``, so that advice may show such a command.
         asks_model: whether missing samples are generated. Otherwise only the stored answers are judged.
         reviews_set_up: whether the run warns about its set, and says how it read it and which GPUs are idle.
-        changes_stored_answers: whether a higher limit may still finish stored answers and episodes.
+        changes_stored_answers: whether stored answers may still be finished at a higher limit, or get a new judge.
         follows_server_context: whether a server's longer context finishes the answers that a shorter one has cut.
         fits_context_to_tasks: whether tasks in repositories give an agent a longer context.
         keeps_stored_limit: whether a resumed run keeps the default token limit with which it was started.

@@ -28,7 +28,6 @@ class NoteKind(Enum):
 
     READING = auto()
     PARTIAL_RUN = auto()
-    OLD_VERDICTS = auto()
     RESUMING = auto()
     STOPPED_EARLY = auto()
     NEEDS_NEW_RUN = auto()  # it stopped early, and resuming would not help

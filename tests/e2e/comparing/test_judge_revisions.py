@@ -85,13 +85,9 @@ def test_every_format_has_the_warning_and_so_has_the_log(ready: CommandLine, for
     assert WARNING in (ready.directory / "page.html").read_text()
 
 
-def test_a_stored_run_keeps_its_verdicts_until_it_is_judged_again(ready: CommandLine) -> None:
-    kept = ready(*RUN, "-o", "19019d6.json")
-    assert "the stored verdicts come from an earlier release's judge" in kept.err
-    assert (ready.json("19019d6.json")["passed"], ready.json("19019d6.json")["judge_revisions"]) == (12, [0])
-    assert kinds(hf.compare(ready.directory / "19019d6.json", ready.directory / "new.json"))
-
-    assert ready(*RUN, "-o", "19019d6.json", "--rejudge").status == 0
+def test_a_finished_run_that_is_repeated_gets_new_verdicts(ready: CommandLine) -> None:
+    assert ready.json("19019d6.json")["passed"] == 12
+    assert ready(*RUN, "-o", "19019d6.json").status == 0
     assert ready.json("19019d6.json")["passed"] == 0
     assert not kinds(hf.compare(ready.directory / "19019d6.json", ready.directory / "new.json"))
 
@@ -99,15 +95,15 @@ def test_a_stored_run_keeps_its_verdicts_until_it_is_judged_again(ready: Command
 def test_a_new_sample_does_not_inherit_an_earlier_verdict_on_its_program(ready: CommandLine) -> None:
     assert ready(*RUN, "-n", "3", "-o", "19019d6.json").status == 0
     result = ready.json("19019d6.json")
-    assert (result["outcomes"], result["samples"]["repeats"]) == ({"accepted": 12, "wrong_answer": 24}, 12)
-    assert "mixed_revisions" in [caveat["kind"] for caveat in result["caveats"]]
+    assert (result["outcomes"], result["samples"]["repeats"]) == ({"wrong_answer": 36}, 24)
+    assert result["judge_revisions"] == [JUDGE_REVISION]
 
 
-def test_later_tries_by_another_judge_make_a_mixed_result(ready: CommandLine) -> None:
+def test_later_tries_have_the_same_judge_as_the_first(ready: CommandLine) -> None:
     assert ready(*RUN, "--tries", "2", "-o", "f7b5bedd.json").status == 0
     result = ready.json("f7b5bedd.json")
-    assert result["judge_revisions"] == [0, JUDGE_REVISION]
-    assert [caveat["kind"] for caveat in result["caveats"]].count("mixed_revisions") == 1
+    assert result["judge_revisions"] == [JUDGE_REVISION]
+    assert result["later_tries"]["2"]["samples"] == 12
 
 
 def test_a_merged_run_keeps_the_revision_of_each_verdict(ready: CommandLine) -> None:

@@ -78,15 +78,14 @@ def test_a_dry_run_counts_the_texts_of_renamed_problems_and_none_of_their_verdic
 
 
 @pytest.mark.parametrize("commit", [THIRD, FOURTH, FIFTH])
-def test_a_run_that_read_its_problems_rightly_keeps_its_verdicts(old: CommandLine, commit: str) -> None:
+def test_a_run_that_read_its_problems_rightly_only_gets_the_new_judge(old: CommandLine, commit: str) -> None:
     answer = go_on(old, commit, "stdin.jsonl")
     assert answer.status == 0, answer.err
     assert AGAIN not in answer.err
     assert_whole(old, f"{commit}/stdin")
     result = old.json(f"{commit}/stdin.json")
-    assert result["judge_revisions"] == [0, JUDGE_REVISION]
-    assert [caveat["kind"] for caveat in result["caveats"]] == ["mixed_revisions"]
-    assert "WARNING: the verdicts come from an earlier release's judge and revision" in answer.out
+    assert (result["judge_revisions"], result["caveats"]) == ([JUDGE_REVISION], [])
+    assert answer.err.count(f"the judge now has revision {JUDGE_REVISION}") == 1
 
 
 @pytest.mark.quick

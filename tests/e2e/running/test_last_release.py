@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import CommandLine
+from halo_forge.version import JUDGE_REVISION
 from support.episodes.agents import is_probe, scripted, step_number
 from support.problems.histories import counting_history
 from support.servers.serving import serving
@@ -75,6 +76,7 @@ def test_an_episode_resumes_after_its_first_step(stored: CommandLine) -> None:
     assert [step_number(one.body) for one in server.asked if not is_probe(one.body)] == [1, 2]
     lines = {line["problem_id"]: line for line in stored.lines(f"{HALF_DONE}/agent.samples.jsonl")}
     assert lines["a"]["outcome"] == "accepted"
+    assert stored.json(f"{HALF_DONE}/agent.json")["judge_revisions"] == [JUDGE_REVISION]
     assert lines["b"]["episode"]["steps"][1]["calls"][0]["output"] == "exit status 0\nonce\n"
 
 
@@ -95,6 +97,7 @@ def test_a_suite_keeps_its_samples(stored: CommandLine, state: str) -> None:
 
     assert texts(stored, f"{state}/suite/eight/weak.samples.jsonl") == before
     assert [stored.json(f"{state}/suite/eight/{name}.json")["passed"] for name in ("weak", "strong")] == [0, 8]
+    assert stored.json(f"{state}/suite/eight/weak.json")["judge_revisions"] == [JUDGE_REVISION]
 
 
 @pytest.mark.parametrize("state", [HALF_DONE, FINISHED], ids=["half-done", "finished"])
@@ -105,6 +108,7 @@ def test_a_decision_keeps_its_samples(stored: CommandLine, state: str) -> None:
 
     assert "strong is better than weak" in answer.out
     assert texts(stored, f"{state}/decision/weak.samples.jsonl") == before
+    assert stored.json(f"{state}/decision/weak.json")["judge_revisions"] == [JUDGE_REVISION]
 
 
 @pytest.mark.engines("trl")

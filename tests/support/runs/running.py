@@ -103,6 +103,14 @@ def write_answers(file: str = "m.jsonl", **texts: Sequence[str]) -> None:
     write_lines(file, ({"problem_id": name, "text": text, **counts} for name in texts for text in texts[name]))
 
 
+def store_as_old_judge(name: str = "r", **changes: Any) -> None:
+    """Make the verdicts of the run ``NAME.json`` those of revision 1 of the judge, with these other keys."""
+    old = {"judge_revision": 1, **changes}
+    for file in map(str, (f"{name}.samples.jsonl", *Path(f"{name}.tries").glob("*.samples.jsonl"))):
+        write_lines(file, [line | old for line in read_lines(file)])
+    write_lines(f"{name}.json", [read_json(f"{name}.json") | {"judge_revisions": [1]}])
+
+
 def change_problems(monkeypatch: pytest.MonkeyPatch, **changes: dict[str, Any]) -> None:
     """Give problems fields that only built-in sets have, such as a ``fault``."""
 

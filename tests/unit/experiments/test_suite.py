@@ -22,7 +22,7 @@ from halo_forge.runs.session import publish
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.files import lock, unlock
 from halo_forge.types.events import Finished, Planned, Progress, Waiting, ignore
-from halo_forge.version import PROMPT_REVISION
+from halo_forge.version import JUDGE_REVISION, PROMPT_REVISION
 from support.runs.running import (
     NO_CODE,
     RIGHT,
@@ -37,6 +37,7 @@ from support.runs.running import (
     refusal,
     run,
     spec,
+    store_as_old_judge,
     write_answers,
     write_lines,
     write_problems,
@@ -267,6 +268,27 @@ def test_a_finished_suite_of_an_earlier_release_needs_no_server() -> None:
     write_lines("out/p/m.json", [stored | {"run": stored["run"] | {"halo_forge": "1.1.0"}}])
     assert ": complete" in cells(measured(suite(model, samples=1))[1])[0]
     assert "no run of the suite has a result" in refusal(measured, suite(model, samples=2), kind=HaloForgeError)
+
+
+def test_a_complete_cell_gets_the_verdicts_of_a_new_judge_without_its_server() -> None:
+    with serving() as server:
+        stored = suite({"name": "m", "model": server.url}, samples=1)
+        measured(stored)
+    store_as_old_judge("out/p/m")
+
+    found, _ = measured(stored)
+    assert (found.results["m", "p"].judge_revisions, found.failures) == ((JUDGE_REVISION,), {})
+    assert ": complete" in cells(measured(stored)[1])[0]
+
+
+def test_a_complete_cell_with_tries_gets_the_verdicts_of_a_new_judge() -> None:
+    with serving() as server:
+        stored = suite({"name": "m", "model": server.url}, samples=1, tries=2)
+        measured(stored)
+        store_as_old_judge("out/p/m")
+        asked = len(server.asked)
+        assert measured(stored)[0].results["m", "p"].judge_revisions == (JUDGE_REVISION,)
+        assert len(server.asked) == asked
 
 
 def test_a_complete_cell_gets_the_new_categories_of_its_problems() -> None:

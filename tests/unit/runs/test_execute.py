@@ -276,16 +276,6 @@ def test_a_tracker_gets_a_result_once(monkeypatch: pytest.MonkeyPatch) -> None:
     assert sessions[0].of(Waiting) == [Waiting("logging to mlflow")]
 
 
-def test_verdicts_of_another_revision_of_the_judge_are_pointed_out() -> None:
-    write_answers(a=[NO_CODE], b=[NO_CODE])
-    run()
-    write_lines("r.samples.jsonl", [line | {"judge_revision": 1} for line in read_lines("r.samples.jsonl")])
-    assert run()[1].notes[-1] == (
-        "note: the stored verdicts come from revision 1 of the judge; to judge it again, run `halo-forge benchmark "
-        "update r.json --rejudge`"
-    )
-
-
 def test_a_protocol_is_recorded_with_what_the_user_changed() -> None:
     write_lines("s.jsonl", [{"task_id": "HumanEval/0", "solution": ""}])
     result, _ = run(prompts="humaneval", limit=1, samples_file="s.jsonl", protocol="evalplus", time_limit=9)

@@ -24,7 +24,7 @@ from halo_forge.runs.from_file.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.from_file.sample_origin import origin_of
 from halo_forge.runs.resuming.earlier_settings import file_for_samples
 from halo_forge.runs.resuming.identity import stored_settings
-from halo_forge.runs.resuming.resume import Resumption
+from halo_forge.runs.resuming.resume import Resumption, has_new_judge
 from halo_forge.runs.resuming.reuse import reworded_problems
 from halo_forge.runs.session.counts import Counts
 from halo_forge.runs.session.inputs import ChosenProblems
@@ -63,7 +63,8 @@ class FromFile:
         self._files = RunFiles.of(self.output)
         stored = RunRecord() if spec.fresh else started_run(self._files)
         self._stored_file = stored.samples_file
-        self._has_old_format = stored.may_have_misread_samples
+        with store_errors(self.output):  # another release may have read other samples from the same file
+            self._may_be_misread = stored.may_have_misread_samples or has_new_judge(self._files, spec)
         self._options = SampleOptions(Keys.of(spec.key), spec.skip_unknown)
         self._stored_count = self._count_of_last_session()
         self._counted_samples = self._stored_count or CountedSamples.count(
@@ -89,7 +90,7 @@ class FromFile:
 
     def _count_of_last_session(self) -> CountedSamples | None:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
-        if self._has_old_format or ".json" in Path(self._name.lower()).suffixes:  # a list may depend on the set's order
+        if self._may_be_misread or ".json" in Path(self._name.lower()).suffixes:  # a list may depend on the set's order
             return None
         if not self._is_read_plainly:
             return None
@@ -131,7 +132,7 @@ class FromFile:
         anew = self._spec.model_copy(update={"fresh": True})
         if changed is None:
             return Resumption(self.output, identity, anew if self._reads_thinking_anew() else self._spec, problems)
-        if self._has_old_format and self._stored_file.sha256 == self._counted_samples.sha256:  # it was misread
+        if self._may_be_misread and self._stored_file.sha256 == self._counted_samples.sha256:  # it was misread
             return Resumption(self.output, identity, anew, problems)
         problem_id, index = changed
         change = f"samples_file: sample {index} of '{problem_id}' has changed"
@@ -143,10 +144,10 @@ class FromFile:
         is_same = (before.thinking_opened, before.thinking_given) == (now.thinking_opened, now.thinking_given)
         return bool(before) and not is_same
 
-    def plan(self, counts: Mapping[str, int], *, starts_over: bool) -> RunPlan:
+    def plan(self, counts: Mapping[str, int], *, keeps_verdicts: bool) -> RunPlan:
         """The plan for judging the samples. `counts` has their number for each problem that can be judged."""
         with store_errors(self.output):
-            judged = 0 if starts_over else Scope(counts).count(peek(self._files).judged)
+            judged = Scope(counts).count(peek(self._files).judged) if keeps_verdicts else 0
         return RunPlan(
             title=f"{self._name} on {self._problems.name}",
             output=str(self.output),

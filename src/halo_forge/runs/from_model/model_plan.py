@@ -15,6 +15,7 @@ from halo_forge.runs.from_model.episodes import plan_episodes
 from halo_forge.runs.from_model.likely_time import seconds_per_sample
 from halo_forge.runs.from_model.model_request import ModelRequest
 from halo_forge.runs.resuming.identity import problem_hashes
+from halo_forge.runs.resuming.resume import has_new_judge
 from halo_forge.runs.resuming.stored_run import StoredRun
 from halo_forge.runs.resuming.token_limit import HigherLimit, LongerContext
 from halo_forge.runs.session.costs import is_free
@@ -86,11 +87,12 @@ class Planner:
             for reopened in self._reopened(stored, problems):
                 kept.judged.discard(reopened.key)
                 kept.waiting.discard(reopened.key)
+            rejudges = spec.rejudge or has_new_judge(files, spec)
 
         if run.corrects_problems:
             keys = ((run.renamed.get(name, name), index) for name, index in kept.judged | kept.waiting)
             return StoredProgress(waiting=SampleKeys(keys))
-        return StoredProgress(waiting=SampleKeys(kept.judged | kept.waiting)) if spec.rejudge else kept
+        return StoredProgress(waiting=SampleKeys(kept.judged | kept.waiting)) if rejudges else kept
 
     def _reopened(self, stored: RunRecord, problems: ProblemSet) -> Iterator[Sample]:
         """The stored samples that go back to the model, because they are retried, or a limit has risen."""

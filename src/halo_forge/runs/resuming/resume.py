@@ -43,12 +43,12 @@ from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.ownership import read_document
 from halo_forge.store.record import FORMAT, ProblemsRecord, RunRecord
 from halo_forge.store.reopening import read_cut, stored_samples
-from halo_forge.store.resume import OnVerdict, peek
+from halo_forge.store.resume import OnVerdict, has_outdated_verdicts, peek
 from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.types import JSONObject, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.verdict import ErrorCause
-from halo_forge.version import PROGRAM_PROMPT_REVISION
+from halo_forge.version import JUDGE_REVISION, PROGRAM_PROMPT_REVISION
 
 
 def start_over(spec: RunSpec) -> RunSpec:
@@ -87,6 +87,11 @@ def stored_gap_limit(outputs: Iterable[Path]) -> int | None:
     return None
 
 
+def has_new_judge(files: RunFiles, spec: RunSpec) -> bool:
+    """Whether resuming judges the stored samples again, because another revision of the judge gave their verdicts."""
+    return spec.policy.changes_stored_answers and not spec.fresh and has_outdated_verdicts(files)
+
+
 class Resumption:
     """The request to resume the run whose result file is `output`, or to start it if there is none.
 
@@ -96,7 +101,7 @@ class Resumption:
         other_differences: further differences from the stored run, which the caller has found.
         renamed: the current id for each stored id that has changed.
         corrects_problems: whether this version reads the problems differently from the one that stored the run.
-        rejudges: whether every text gets a new verdict. The settings that decide verdicts may then differ.
+        rejudges: whether every text gets a new verdict.
         higher_limit: the rise of the token limit, if there is one.
         raised: the rises of an agent's limits.
         longer_context: the server's context, if it finishes some stored answers.
@@ -131,7 +136,10 @@ class Resumption:
         self.renamed, self.corrects_problems = self._run.renamed, self._run.corrects_problems
         with store_errors(output):
             self._has_new_tools = _adds_missing_tools(files, self.stored, self.identity)
-        self.rejudges = spec.rejudge or self.corrects_problems or self._has_new_tools
+            self._has_new_judge = has_new_judge(files, spec)
+        # An upgrade of halo-forge is no consent to other settings of the judge.
+        self._allows_other_settings = spec.rejudge or self.corrects_problems or self._has_new_tools
+        self.rejudges = self._allows_other_settings or self._has_new_judge
         self.raised = raised or RaisedLimits(self.stored, spec)
         self.higher_limit = HigherLimit.between(
             self.stored, self.identity, problems.problems, closes_thinking=closes_thinking
@@ -175,6 +183,8 @@ class Resumption:
             listener(Note(f"note: {why}, so the stored samples are judged again"))
         elif self._has_new_tools:
             listener(Note("note: some samples lacked a package or a compiler, so all are judged with the new ones"))
+        elif self._has_new_judge and not self.spec.rejudge:
+            listener(Note(f"note: the judge now has revision {JUDGE_REVISION}, so the stored samples get new verdicts"))
         for note in notes:
             listener(note)
         if self.higher_limit is not None:
@@ -214,9 +224,11 @@ class Resumption:
         hashes = self._check_same_texts(files, resumed, requested)
         if self.higher_limit is not None:
             self.higher_limit.check_all_fit(files)
-        keeps_verdicts = not self.rejudges and _has_verdicts(files)
-        if keeps_verdicts:
+        needs_same_settings = not self._allows_other_settings and _has_verdicts(files)
+        if needs_same_settings:
             _check_same_verdicts(files, resumed, requested, hashes, is_update=not self.spec.policy.asks_model)
+        keeps_verdicts = needs_same_settings and not self.rejudges
+        if keeps_verdicts:
             resumed = with_cluster_of_result(files, resumed)
         raised.check(files, requested)
         if not has_texts(files):  # they were deleted, so nothing is kept that the stored identity describes

@@ -1,7 +1,7 @@
 """Finds the thinking in a run's stored answers before they are judged again.
 
-Earlier releases stored a server's text as it came, so cut thinking may lack its start mark there. Only ``--rejudge``
-changes those texts, and it keeps the old ones in its backup.
+Earlier releases stored a server's text as it came, so cut thinking may lack its start mark there. Judging them
+again changes those texts, and keeps the old ones in its backup.
 """
 
 from __future__ import annotations

@@ -92,7 +92,7 @@ def deliver(
     listener(Finished(result))
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
         origin = f"the stored verdicts come from {describe_judges(result)}"
-        listener(Note(f"note: {origin}; {how_to_judge_again(result, ())}", kind=NoteKind.OLD_VERDICTS))
+        listener(Note(f"note: {origin}; {how_to_judge_again(result, ())}"))
     if isinstance(failure, NeedsNewRun):
         listener(Note(f"{STOPPED_EARLY_NOTE}{failure}", kind=NoteKind.NEEDS_NEW_RUN))
     elif failure is not None:

@@ -51,6 +51,7 @@ from halo_forge.store.identity import started_run, stored_record
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.store.record import ModelRecord, RunRecord
+from halo_forge.store.resume import has_outdated_verdicts
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
 from halo_forge.training.job import (
@@ -71,7 +72,6 @@ from halo_forge.training.raft.rounds import Rounds
 from halo_forge.training.teacher import Teacher, asked_with, for_teacher, teacher_errors
 from halo_forge.types import Feedback, JSONObject, PromptStyle
 from halo_forge.types.events import Counted, Event, Finished, Listener, Note, NoteKind, Waiting, waiting
-from halo_forge.version import JUDGE_REVISION
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -340,8 +340,9 @@ class PhaseRunner:
             PhaseFailed: samples are missing, or lack verdicts that they may still get.
             Cancelled: the run was stopped.
         """
-        is_outdated = model == self.plan.base and not for_training and self._awaits_another_judge(output)
-        if self._is_done(output) and not is_outdated:
+        # The final test is compared with the base model's, and an unfinished test must not mix two judges.
+        is_outdated = not for_training and self._awaits_another_judge(output)
+        if self._is_done(output) and not (is_outdated and model == self.plan.base):
             return
 
         started = started_run(RunFiles.of(output))  # not a teacher's run that failed before its first sample
@@ -360,11 +361,10 @@ class PhaseRunner:
         self._execute(settings, sampling.samples, output, rounds, for_training=for_training, rejudge=is_outdated)
 
     def _awaits_another_judge(self, output: Path) -> bool:
-        """Whether the final test is still to come, and will have a newer judge than this stored result."""
+        """Whether the final test is still to come, and will have another judge than this stored result."""
         if self.paths.final.exists() or not RunFiles.of(self.paths.baseline).run.exists():
             return False
-        judged = intact_lines(RunFiles.of(output).samples, decode_judged)
-        return any(line.judge_revision < JUDGE_REVISION for line in judged)
+        return has_outdated_verdicts(RunFiles.of(output))
 
     def _base_on_fallback(self) -> ModelRecord | None:
         """The base model, if no faster engine ran it. Later phases then don't try one, and don't repeat why."""

@@ -186,12 +186,11 @@ def test_thinking_that_a_server_closes_before_its_prefill_stays_cut() -> None:
     [("a", Form.OPENED, {}), ("", Form.OPENED, {}), ("a", Form.REPEATED, {"reasoning": DRAFT})],
     ids=["shown by a sample", "shown by the server", "repeated"],
 )
-def test_a_stored_draft_keeps_its_verdict_until_it_is_judged_again(short: str, form: Form, changes: JSONObject) -> None:
+def test_a_stored_draft_fails_when_its_run_is_repeated(short: str, form: Form, changes: JSONObject) -> None:
     write_problems("abc")
     asked(thinker(short, form=form))
     store_as_earlier_release(**changes)
-    assert asked(thinker(short, form=form))[0].passed == 3 - len(short)
-    assert asked(thinker(short, form=form), rejudge=True)[0].passed == 0
+    assert asked(thinker(short, form=form))[0].passed == 0
 
 
 def test_stored_drafts_are_found_without_the_server() -> None:
