@@ -46,8 +46,8 @@ class ResultFileError(UserError):
     """A result cannot be read, or results cannot be compared."""
 
 
-class TooFewProblems(UserError):
-    """A decision between two models is impossible with so few problems, whatever the models answer.
+class Undecidable(UserError):
+    """A decision between two models is impossible, whatever they answer next. There may be too few problems.
 
     The exit status is 4, as for any undecided comparison.
     """

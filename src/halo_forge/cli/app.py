@@ -16,7 +16,7 @@ from typer.core import TyperGroup
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS, discard_output
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 from halo_forge.cli.typer_adapter import ARGUMENTS_KEY, Command, LazyCommands
-from halo_forge.errors import MISSING_PROMPTS, Cancelled, HaloForgeError, TooFewProblems, UserError
+from halo_forge.errors import MISSING_PROMPTS, Cancelled, HaloForgeError, Undecidable, UserError
 from halo_forge.host import ALL_TOOLS, with_line_continuations
 from halo_forge.version import __version__
 
@@ -157,7 +157,7 @@ def run() -> int:
         if sys.stdout is not None:  # None if it was closed
             sys.stdout.flush()  # flush here, where a full disk can still be reported
         return status
-    except TooFewProblems as error:
+    except Undecidable as error:
         return _fail(str(error), UNDECIDED)
     except UserError as error:
         status = _fail(str(error), USER_ERROR_STATUS)

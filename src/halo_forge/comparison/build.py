@@ -27,7 +27,7 @@ from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
 from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.other_tools.trials import ImportedResult
-from halo_forge.results.revisions import other_revision
+from halo_forge.results.revisions import OTHER_REVISION, have_different_judges, other_revision
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.stages import is_greedy
 from halo_forge.results.tries import AfterTries, counted_tries, counts_after, first_try
@@ -44,6 +44,7 @@ def build_comparison(
     forced: Sequence[str] = (),
     *,
     all_pairs: bool = True,
+    any_judge: bool = False,
 ) -> Comparison:
     """Compare one or more results with unique names, on the problems that all of them have.
 
@@ -52,6 +53,7 @@ def build_comparison(
         ks: values of k for pass@k. Tests and categories use the first.
         forced: overridden reasons against the comparison, see `halo_forge.comparison.checks.obstacles`.
         all_pairs: if false, very many results are tested only against the baseline and the best one.
+        any_judge: test and rank results even if they come from different revisions of the judge.
 
     Raises:
         ValueError: a result that is tested has fewer samples of a problem than the first k.
@@ -77,17 +79,33 @@ def build_comparison(
         scores = {row.result.name: round(row.pass_at_k[ks[0]].value_or_lowest or 0, 12) for row in rows}
         best = max(rows, key=lambda row: (bool(row.samples), scores[row.result.name])).result.name
         notes.append("with so many results, only the pairs with the baseline or the best result are listed")
+
+    pairs = with_effort(_tested_pairs(results, baseline, ids, ks[0], best), results, baseline, ids)
+    outdated = (row.result.name for row in rows if any(caveat.kind == OTHER_REVISION for caveat in row.caveats))
     return Comparison(
         ks=tuple(ks),
         baseline=baseline,
         rows=rows,
-        pairs=with_effort(_tested_pairs(results, baseline, ids, ks[0], best), results, baseline, ids),
+        pairs=pairs if any_judge else _untested_across_judges(pairs, results),
         categories=categories,
         remarks=(*remarks(results), *failed_by_all_note(failed), *notes),
         failed_by_all=failed,
         forced=tuple(forced),
         tries=min(map(counted_tries, results)),
+        to_judge_again=() if any_judge else tuple(outdated),
     )
+
+
+def _untested_across_judges(pairs: Sequence[Pair], results: Sequence[Result]) -> tuple[Pair, ...]:
+    """The pairs, without the test of any whose difference may come from the judge."""
+    by_name = {result.name: result for result in results}
+    why_not = "they come from different revisions of the judge; judge the samples again, or compare with --force"
+
+    def checked(pair: Pair) -> Pair:
+        is_unfair = pair.why_not is None and have_different_judges([by_name[pair.a], by_name[pair.b]])
+        return Pair(pair.a, pair.b, why_not=why_not) if is_unfair else pair
+
+    return tuple(map(checked, pairs))
 
 
 def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:

@@ -45,7 +45,7 @@ def compare(
         sources: results, their files, or folders of them.
         baseline: one of the results, its path or its name; ``None`` for the first.
         ks: values of k for pass@k. The significance test uses the first k.
-        force: compare results that are not comparable; the comparison then says so.
+        force: compare results that are not comparable, or have different judges; the comparison then says so.
         require: ``no-worse``, ``better`` or ``equivalent``; the outcome is the comparison's `gate`.
         margin: for `require`, in percentage points.
         tries: compare the rates after this many tries, instead of pass@k.
@@ -56,7 +56,15 @@ def compare(
     rule = Rule.of(require, margin)
     results, notes = gather(sources, is_gate=rule is not None)
     comparison = tabulate(
-        results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries, sources=sources
+        results,
+        baseline=baseline,
+        ks=ks,
+        metrics=metrics,
+        force=force,
+        any_judge=force,
+        rule=rule,
+        tries=tries,
+        sources=sources,
     )
     return replace(comparison, remarks=(*notes, *comparison.remarks))
 
@@ -68,6 +76,7 @@ def tabulate(
     ks: Sequence[int] | None = None,
     metrics: Sequence[Metric] = (),
     force: bool = False,
+    any_judge: bool = False,
     rule: Rule | None = None,
     tries: int = 1,
     all_pairs: bool = True,
@@ -77,6 +86,7 @@ def tabulate(
 
     A single result is allowed. `ks` defaults to every k for which all results have pass@k.
     The odd runs of the folders among `sources` are left out, except in a gate, which could pass by that.
+    Suites and the viewer set `force` themselves. Only the user's ``--force`` also sets `any_judge`.
     """
     results = with_unique_names([first_try(result) for result in results])  # they may come from an earlier table
     optional = set() if force or rule is not None else not_named(results, sources, baseline)
@@ -85,13 +95,29 @@ def tabulate(
     table: Comparison | Leaderboard
     if (cells := as_grid(results)) is None:
         table = side_by_side(
-            results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries, all_pairs=all_pairs
+            results,
+            baseline=baseline,
+            ks=ks,
+            metrics=metrics,
+            force=force,
+            any_judge=any_judge,
+            rule=rule,
+            tries=tries,
+            all_pairs=all_pairs,
         )
     else:
         if baseline is not None:
             baseline = _find_baseline(baseline, [(model, result) for (model, _), result in cells.items()])
         table = leaderboard(
-            cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries, all_pairs=all_pairs
+            cells,
+            baseline=baseline,
+            ks=ks,
+            metrics=metrics,
+            force=force,
+            any_judge=any_judge,
+            rule=rule,
+            tries=tries,
+            all_pairs=all_pairs,
         )
     return replace(table, remarks=(*notes, *table.remarks), is_baseline_chosen=baseline is not None)
 
@@ -103,6 +129,7 @@ def leaderboard(
     ks: Sequence[int] | None = (1,),
     metrics: Sequence[Metric] = (),
     force: bool = False,
+    any_judge: bool = False,
     rule: Rule | None = None,
     tries: int = 1,
     all_pairs: bool = True,
@@ -132,8 +159,9 @@ def leaderboard(
     for name, results in columns.items():
         _check_ks(results, ks)
         present = [result.name for result in results]
+        first = base if base in present else present[0]
         comparison = build_comparison(
-            results, base if base in present else present[0], ks, metrics, objections[name], all_pairs=all_pairs
+            results, first, ks, metrics, objections[name], all_pairs=all_pairs, any_judge=any_judge
         )
         if rule is not None:
             gate = with_gate(comparison, rule, tests=len(columns)).gate if base in present else None
@@ -176,6 +204,7 @@ def side_by_side(
     ks: Sequence[int] | None = None,
     metrics: Sequence[Metric] = (),
     force: bool = False,
+    any_judge: bool = False,
     rule: Rule | None = None,
     tries: int = 1,
     all_pairs: bool = True,
@@ -187,7 +216,7 @@ def side_by_side(
     reasons_against = obstacles(results)
     _raise_unless_forced(reasons_against, [results], force=force)
     _check_ks(results, ks)
-    comparison = build_comparison(results, base, ks, metrics, reasons_against, all_pairs=all_pairs)
+    comparison = build_comparison(results, base, ks, metrics, reasons_against, all_pairs=all_pairs, any_judge=any_judge)
     return comparison if rule is None else with_gate(comparison, rule)
 
 

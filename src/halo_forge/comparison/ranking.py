@@ -23,7 +23,7 @@ def rank(benchmarks: Sequence[Comparison]) -> dict[str, Place]:
     """The places of the models that have counts on all benchmarks, best first; empty if fewer than two have."""
     columns = [{row.result.name: row for row in part.rows if row.samples} for part in benchmarks]
     names = [name for name in columns[0] if all(name in column for column in columns)]
-    if len(names) < 2 or any(part.unfinished for part in benchmarks):
+    if len(names) < 2 or any(part.unfinished or part.to_judge_again for part in benchmarks):
         return {}
 
     problems = _Problems(benchmarks, common_problems)

@@ -65,6 +65,7 @@ def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> 
     metrics = parse_metrics(suite.shared.get("metrics"))
     comparison = side_by_side(_by_step(results), ks=measured.table.ks, metrics=metrics, force=True)
     failures = [f"{model} failed: {why}" for (model, _), why in measured.failures.items()]
+    failures += (f"{name} has to be judged again" for name in comparison.to_judge_again)  # a deleted checkpoint
     comparison = replace(comparison, remarks=(*failures, *comparison.remarks), is_baseline_chosen=True)
     if page is not None:
         write_comparison_page(page, comparison, listener)

@@ -35,7 +35,7 @@ from halo_forge.comparison.interim import (
 )
 from halo_forge.comparison.lost_samples import asked_problems, lost_extremes
 from halo_forge.comparison.statistics import group_means, score_gaps
-from halo_forge.errors import HOW_TO_RESUME, EngineError, TimeIsUp, TooFewProblems, UserError, pluralise, quote_path
+from halo_forge.errors import HOW_TO_RESUME, EngineError, TimeIsUp, Undecidable, UserError, pluralise, quote_path
 from halo_forge.experiments.check import CheckRequest, check_in_child
 from halo_forge.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.experiments.decide_settings import DecideSettings
@@ -50,6 +50,7 @@ from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.revisions import (
     describe_judges,
     has_other_revision,
+    how_to_judge_again,
     outdated_prompt_revision,
 )
 from halo_forge.results.schema import Result
@@ -106,7 +107,7 @@ def decide(
 
     Raises:
         UserError: a run cannot start, or the two are not comparable.
-        TooFewProblems: no answers could settle the question. Nothing was sampled.
+        Undecidable: no answers could settle the question, or a stored result has another judge.
         EngineError: too many samples are missing or have no verdict. Finished samples are kept.
         TimeIsUp: ``max_time`` has ended before the first look. After that, it ends the decision as undecided.
         Cancelled: `cancel` was set.
@@ -285,9 +286,6 @@ def _prepare(
     for entry, name, output in zip(entries, names, outputs, strict=True):
         if isinstance(entry, Result):
             _check_stored_result(entry, spec.for_problems(problem_set.problems))
-            if has_other_revision(entry):  # warn before any token is paid for
-                judged = f"the verdicts of {name} come from {describe_judges(entry)}"
-                listener(Note.warning(f"{judged}, so a difference may come from the judge"))
             stored = StoredResult(name, entry, output, seed)
             sides.append(stored)
             problems = stored.shared_problems(problems)
@@ -421,6 +419,9 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     path = quote_path(result.path)
     if result.missing:  # they would bias the decision, as in `_check_complete`
         raise EngineError(f"no decision: {path} lacks samples; finish its run, or give its model")
+    if has_other_revision(result):
+        what = f"the verdicts of {path} come from {describe_judges(result)}, so a difference may come from the judge"
+        raise Undecidable(f"no decision: {what}; {how_to_judge_again(result, ())}")
     if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
     run = result.run_record
@@ -468,7 +469,7 @@ def _max_samples(
 
 
 def check_size(problem_set: ProblemSet, settings: DecideSettings) -> None:
-    """Raise `TooFewProblems` if `decide` would. It needs no model, so it can run before one is made."""
+    """Raise `Undecidable` if `decide` would. It needs no model, so it can run before one is made."""
     _checked_looks(_usable_problems(problem_set), (), settings, ignore)
 
 
@@ -492,7 +493,7 @@ def _checked_looks(
     size = pluralise(observations, unit)
     if not can_settle(question, observations, samples):
         needed = f"give at least {fewest_problems(question, samples)} {unit}s, better a hundred"
-        raise TooFewProblems(f"no decision is possible with {size}, whatever the models answer; {needed}")
+        raise Undecidable(f"no decision is possible with {size}, whatever the models answer; {needed}")
 
     ties, alpha = [0.0] * observations, looks[-1].alpha
     lacks_problems = question.margin_points and not question.is_settled(*margin.margin_interval(ties, alpha))

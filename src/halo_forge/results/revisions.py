@@ -1,7 +1,7 @@
 """Says which revisions of the judge and the prompts a result has, and how to judge its samples again.
 
 A fix to the judge can change the scores of an unchanged model. So a result gets a caveat if it mixes revisions, or if
-it is compared with a result of another revision. This module only produces the messages.
+it is compared with a result of another revision. This module only finds that, and words it.
 """
 
 from __future__ import annotations
@@ -63,16 +63,18 @@ def rejudging_option(result: Result) -> str:
     return "--rejudge" if result.run_record.is_generated else "--fresh"
 
 
+def have_different_judges(results: Sequence[Result]) -> bool:
+    """Whether the same answer may have got different verdicts in these results. Other tools' results don't count."""
+    revisions = {revision for result in results for revision in revisions_of(result)}
+    return len(revisions) > 1 or UNRECORDED_REVISION in revisions  # that value stands for several releases
+
+
 def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
     """A caveat if `result` has to be judged again for a fair comparison with the `compared` results.
 
     Results that all have the same revision are comparable, even if that is not this installation's.
     """
-    if len(compared) < 2 or not has_other_revision(result):
-        return None
-    revisions = {revision for other in compared for revision in revisions_of(other)}
-    may_differ = len(revisions) > 1 or UNRECORDED_REVISION in revisions  # that value stands for several releases
-    if not may_differ:
+    if len(compared) < 2 or not has_other_revision(result) or not have_different_judges(compared):
         return None
     what = (
         f"its verdicts come from {describe_judges(result)}, and this installation has revision {JUDGE_REVISION}, so a "

@@ -67,14 +67,19 @@ def test_two_earlier_results_both_get_the_warning_because_their_judges_may_diffe
 
 
 @pytest.mark.quick
-def test_the_gate_keeps_its_status_and_the_printed_command_makes_the_comparison_fair(ready: CommandLine) -> None:
+def test_the_gate_is_undecided_and_the_printed_command_makes_the_comparison_fair(ready: CommandLine) -> None:
     unfair = ready("benchmark", "compare", "240e8ef.json", "new.json", *GATE)
-    assert (unfair.status, WARNING in unfair.out) == (1, True)
+    assert (unfair.status, WARNING in unfair.out) == (4, True)
     (command,) = re.findall("`halo-forge (.*)`", unfair.out)
     assert ready(*shlex.split(command)).status == 0
     assert ready.json("240e8ef.json")["passed"] == 12
     fair = ready("benchmark", "compare", "240e8ef-rejudged.json", "new.json", *GATE)
     assert (fair.status, "judge" in fair.out.replace("rejudged", "")) == (0, False), fair.out
+
+
+def test_force_gates_results_of_different_judges_as_they_are(ready: CommandLine) -> None:
+    forced = ready("benchmark", "compare", "240e8ef.json", "new.json", *GATE, "--force")
+    assert (forced.status, WARNING in forced.out) == (1, True)
 
 
 @pytest.mark.parametrize("form", ["markdown", "json", "csv", "latex"])
@@ -117,11 +122,11 @@ def test_a_merged_run_keeps_the_revision_of_each_verdict(ready: CommandLine) -> 
     assert revisions == [JUDGE_REVISION] * 6 + [JUDGE_REVISION + 1] * 6
 
 
-def test_a_decision_against_a_stored_baseline_warns_before_and_after_sampling(ready: CommandLine) -> None:
+def test_a_decision_against_a_baseline_of_another_judge_is_undecided_before_sampling(ready: CommandLine) -> None:
     answer = ready("benchmark", "decide", "-m", "240e8ef.json", *RUN[2:6], "-o", "out")
-    assert WARNING in answer.err
-    assert "`halo-forge benchmark score 240e8ef.samples.jsonl --prompts uncalled.jsonl" in answer.out
-    assert WARNING in ready("benchmark", "compare", "out").out
+    assert (answer.status, WARNING in answer.err) == (4, True)
+    assert "`halo-forge benchmark score 240e8ef.samples.jsonl --prompts SET" in answer.err
+    assert not (ready.directory / "out").exists()
 
 
 def test_a_decision_judges_the_samples_again_that_it_takes_from_an_earlier_run(ready: CommandLine) -> None:

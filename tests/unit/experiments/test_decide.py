@@ -22,7 +22,7 @@ from halo_forge.comparison import margin
 from halo_forge.comparison.checks import obstacles, remarks
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Conclusion, Look
-from halo_forge.errors import Cancelled, EngineError, HaloForgeError, TooFewProblems, UserError
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, Undecidable, UserError
 from halo_forge.experiments.contenders import StoredResult, earlier_runs
 from halo_forge.experiments.decide import _max_samples, _prepare, check_size, decide, plan_decision
 from halo_forge.experiments.decide_settings import DecideSettings
@@ -175,7 +175,7 @@ def test_the_problems_of_a_group_count_as_one_observation(monkeypatch: pytest.Mo
     decision, _ = decided(BAD, GOOD, max_samples=1)
     assert (decision.finding, decision.looks[-1].difference) == (Conclusion.UNDECIDED, 8 / 14)
     assert not decision.comparison.pairs[0].distinguishable
-    assert refusal(decided, BAD, GOOD, limit=10, kind=TooFewProblems).startswith(
+    assert refusal(decided, BAD, GOOD, limit=10, kind=Undecidable).startswith(
         "no decision is possible with 3 problem groups, whatever the models answer; give at least 7 problem groups"
     )
 
@@ -285,12 +285,14 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     ]:
         assert refusal(planned, "bad.json", GOOD, **settings) == message
 
+    (stored,) = load_results(["bad.json"]).results
+    assert refusal(planned, changed(stored, judge_revisions=[1]), GOOD, kind=Undecidable) == (
+        "no decision: the verdicts of bad.json come from revision 1 of the judge, so a difference may come from the "
+        "judge; to judge it again, run `halo-forge benchmark update bad.json --rejudge`"
+    )
+
     events = Events()
-    outdated = changed(load_results(["bad.json"]).results[0], judge_revisions=[1])
-    plan = plan_decision([outdated, str], "p.jsonl", options(prompt_revision=2), events, threading.Event())
-    assert events.alarms == [
-        "WARNING: the verdicts of bad come from revision 1 of the judge, so a difference may come from the judge"
-    ]
+    plan = plan_decision([stored, str], "p.jsonl", options(prompt_revision=2), events, threading.Event())
     assert re.fullmatch(r"str-[0-9a-f]{6}", plan.runs[0].title)
     assert not any("revision 1, like" in note for note in events.notes)
 
@@ -595,7 +597,7 @@ def test_a_mistake_is_refused_before_anything_is_sampled(
 
 def test_too_few_problems_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     """The last look has 2.5%, and winning all of seven problems is the least that gets below it."""
-    assert refusal(decided, BAD, GOOD, limit=6, kind=TooFewProblems) == (
+    assert refusal(decided, BAD, GOOD, limit=6, kind=Undecidable) == (
         "no decision is possible with 6 problems, whatever the models answer; give at least 7 problems, "
         "better a hundred"
     )
@@ -791,7 +793,7 @@ def test_too_few_groups_are_judged_at_the_level_of_the_last_look(monkeypatch: py
     ids = [f"p{number}" for number in range(48)]  # enough for two looks, so the last has 2.5%
     write_models(ids)
     change_problems(monkeypatch, **{name: {"group": f"g{number % 6}"} for number, name in enumerate(ids)})
-    assert "give at least 7 problem groups" in refusal(planned, BAD, GOOD, max_samples=1, kind=TooFewProblems)
+    assert "give at least 7 problem groups" in refusal(planned, BAD, GOOD, max_samples=1, kind=Undecidable)
 
 
 def test_the_earlier_run_of_an_agent_program_is_found_under_its_default_name() -> None:
@@ -816,7 +818,7 @@ def test_the_early_check_of_the_size_counts_only_problems_that_can_be_judged() -
     whole = load_problems("p.jsonl")
     check_size(whole, options())
     broken = (replace(one, fault="broken") for one in whole.problems[3:])
-    with pytest.raises(TooFewProblems, match="with 3 problems"):
+    with pytest.raises(Undecidable, match="with 3 problems"):
         check_size(replace(whole, problems=(*whole.problems[:3], *broken)), options())
 
 
@@ -961,7 +963,7 @@ def test_long_names_are_shortened_for_files(length: int) -> None:
 
 def test_no_model_is_downloaded_for_too_few_problems(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(inputs, "_hub_file", lambda *_: pytest.fail("downloaded"))
-    refusal(decided, "owner/name:Q8_0", "owner/name:Q4_K_M", limit=3, kind=TooFewProblems)
+    refusal(decided, "owner/name:Q8_0", "owner/name:Q4_K_M", limit=3, kind=Undecidable)
 
 
 def test_a_part_without_pytest_has_the_judge_of_the_whole_set() -> None:

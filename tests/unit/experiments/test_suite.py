@@ -281,6 +281,18 @@ def test_a_complete_cell_gets_the_verdicts_of_a_new_judge_without_its_server() -
     assert ": complete" in cells(measured(stored)[1])[0]
 
 
+def test_a_cell_that_cannot_get_the_judge_of_the_others_fails() -> None:
+    with serving() as server:
+        both = suite({"name": "old", "model": server.url}, BAD, samples=1)
+        measured(both)
+    store_as_old_judge("out/p/old")
+    Path("out/p/old.samples.jsonl").unlink()
+
+    found, _ = measured(both)
+    assert found.failures == {("old", "p"): "its verdicts come from revision 1 of the judge"}
+    assert not found.table.ranking
+
+
 def test_a_complete_cell_with_tries_gets_the_verdicts_of_a_new_judge() -> None:
     with serving() as server:
         stored = suite({"name": "m", "model": server.url}, samples=1, tries=2)

@@ -35,6 +35,7 @@ def compare_results(options: CompareOptions) -> int:
         ks=ks,
         metrics=metrics,
         force=options.force,
+        any_judge=options.force,
         rule=rule,
         tries=options.tries,
         all_pairs=rule is not None or options.output is not None or options.format_ == "json",

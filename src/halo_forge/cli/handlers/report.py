@@ -54,7 +54,13 @@ def report_results(options: ReportOptions) -> None:
     def comparison() -> Comparison | Leaderboard:
         is_json = options.format_ == "json"
         return tabulate(
-            results, baseline=options.baseline, ks=ks, force=options.force, all_pairs=is_json, sources=options.results
+            results,
+            baseline=options.baseline,
+            ks=ks,
+            force=options.force,
+            any_judge=options.force,
+            all_pairs=is_json,
+            sources=options.results,
         )
 
     reports = {} if page is None and folder is None else render_reports(comparison(), page, folder)

@@ -65,6 +65,8 @@ def headline(comparison: Comparison) -> str:
         return _single_headline(comparison, comparison.rows[0])
     if comparison.unfinished:
         return f"No verdict while a run is unfinished: {', '.join(comparison.unfinished)}."
+    if comparison.to_judge_again:
+        return other_judges_headline(comparison.to_judge_again)
     ranked = best_first(comparison)
     if len(ranked) < 2:
         return "No verdict: fewer than two of these results have counts for problems that they share."
@@ -73,6 +75,10 @@ def headline(comparison: Comparison) -> str:
     if why_open := open_verdict(comparison):
         return f"No verdict: {why_open}"
     return _pair_headline(comparison, *ranked)
+
+
+def other_judges_headline(names: Sequence[str]) -> str:
+    return f"No verdict while results come from another revision of the judge: {', '.join(names)}."
 
 
 def sentence(pair: Pair, pair_count: int) -> str:

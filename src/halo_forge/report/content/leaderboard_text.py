@@ -14,6 +14,7 @@ from halo_forge.report.content.comparison_text import (
     Cell,
     Table,
     open_verdict,
+    other_judges_headline,
     own_score_cell,
     pass_at_k_cell,
     rank_cell,
@@ -29,6 +30,8 @@ def headline(board: Leaderboard) -> str:
     size = f"{pluralise(len(board.models), 'model')} on {pluralise(len(board.benchmarks), 'benchmark')}"
     if shows_ranks(board):
         return ranking_headline(board)
+    if outdated := [f"{model} on {name}" for name, part in board.benchmarks.items() for model in part.to_judge_again]:
+        return f"{size}. {other_judges_headline(outdated)}"
     if not any(part.ranking for part in board.benchmarks.values()):
         return _untested_headline(board, size)
 
