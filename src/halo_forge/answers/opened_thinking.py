@@ -118,6 +118,11 @@ def may_be_thinking(sample: Sample) -> bool:
     return _is_reply(sample) and not (sample.reasoning or sample.think_tokens) and is_unmarked(sample.text)
 
 
+def may_be_draft(sample: Sample) -> bool:
+    """Whether a stored sample is cut thinking if its chat template opens the thinking."""
+    return not sample.finish_reason.is_complete and may_be_thinking(sample)
+
+
 def with_marked_thinking(sample: Sample, opening: Opening | None) -> Sample:
     """A sample of a file or of a stored run, as it would be stored if it came from a server now."""
     is_copy = not sample.finish_reason.is_complete and repeats_thinking(sample.text, sample.reasoning)

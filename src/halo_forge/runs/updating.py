@@ -28,6 +28,7 @@ from halo_forge.runs.policy import RunPolicy
 from halo_forge.runs.resuming.digests import prompt_digest
 from halo_forge.runs.resuming.identity import stored_settings
 from halo_forge.runs.resuming.resume import Resumption
+from halo_forge.runs.session.drafts import judge_drafts_again
 from halo_forge.runs.session.inputs import id_file, read_ids
 from halo_forge.runs.session.judging import Judging, RemainingWork, judge_all
 from halo_forge.runs.session.outputs import Outputs, human_eval_lines
@@ -166,6 +167,7 @@ class UpdateWork(RunWork):
         backlog = (stored for stored in unjudged if self.judgeable.has(stored.sample.key))
         with session.noting_kept_work(), session.monitor:
             judge_all(self.judging, store, counts, RemainingWork(backlog, None), session.listener, session.cancel)
+            judge_drafts_again(self.judging, store, self.judgeable, session.listener)
 
         notes = []
         if (missing := self.total - self.judgeable.count(store.judged_keys)) and self.order is None:

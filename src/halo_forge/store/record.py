@@ -320,6 +320,11 @@ class RunRecord(Section):
         return PromptStyle.COMPLETION in (self.model.prompt_style, self.sampling.prompt_style)
 
     @property
+    def may_have_opened_thinking(self) -> bool:
+        """Whether only the run's samples can show that its chat template opens the thinking."""
+        return not (self.has_completion_prompts or self.samples_file)
+
+    @property
     def has_other_format(self) -> bool:
         """Whether the run's problems may have been read differently when it was stored."""
         return self.format not in (None, FORMAT)

@@ -30,6 +30,7 @@ from halo_forge.store.lines import (
     decode_generated,
     decode_judged,
     decode_line,
+    decode_lines,
     encode_document,
     encode_generated,
     encode_judged,
@@ -59,6 +60,7 @@ from halo_forge.store.resume import (
     requeue_judged,
     resume,
     update_waiting,
+    verdict_index,
 )
 from halo_forge.store.running import RunningLog, UnfinishedAnswers
 from halo_forge.store.steps import StepLog
@@ -310,6 +312,18 @@ class RunStore(Closeable):
             for key in offsets.values():
                 self.judged_keys.discard(key)
                 self.waiting_keys.add(key)
+
+    def replace_judged(self, corrected: Mapping[SampleKey, JudgedSample]) -> None:
+        """Replace the lines of these judged samples. It moves the other lines, so nothing may be judged meanwhile."""
+
+        def lines() -> Iterator[bytes]:
+            for raw, line in decode_lines(self.files.samples, decode_judged):
+                yield encode_judged(corrected[line.sample.key]) if line and line.sample.key in corrected else raw
+
+        with self._writing():
+            self._samples.close()
+            disk.atomic_write(self.files.samples, lines())
+            self._progress.verdicts = verdict_index(self.files)
 
     def add_run(self, judged: Iterable[JudgedSample], hardware: Iterable[JSONObject]) -> None:
         """Add the samples and the hardware measurements of another run, as further sessions of this one."""

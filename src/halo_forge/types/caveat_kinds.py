@@ -86,6 +86,7 @@ CAVEAT_KINDS = {
     "only_reasoning": _WARNING,
     # The answers.
     "perhaps_drafts": _FAULT,
+    "stray_end_marks": _WARNING,
     "token_markers": _WARNING,
     "empty_answers": _HINT,
     "repeated_prompt": _HINT,

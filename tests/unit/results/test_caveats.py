@@ -252,6 +252,9 @@ def test_passes_without_an_end_of_thinking_may_be_drafts() -> None:
     assert "while 1 sample has one" in result([ended, cut]).warnings[0]
     assert kinds(result([ended, judged(PROBLEMS[0], 1, finish_reason=FinishReason.STOP)])) == []
 
+    plain = [judged(PROBLEMS[0], index, finish_reason=FinishReason.STOP) for index in (2, 3)]
+    assert kinds(result([ended, cut, *plain])) == [("stray_end_marks", 1, 1)]
+
 
 @pytest.mark.parametrize(("compiler", "expected"), [("mcs", [("old_compiler", 1, 1)]), ("csc", [])])
 def test_what_mcs_refuses_may_be_valid(compiler: str, expected: list[tuple[str, int, int]]) -> None:

@@ -8,13 +8,13 @@ from dataclasses import replace
 
 from halo_forge.answers.extract import extract_code, labelled_language, strip_reasoning
 from halo_forge.answers.extract.blocks import parse_blocks
-from halo_forge.answers.opened_thinking import opened_marks
+from halo_forge.answers.opened_thinking import OpeningEvidence, may_be_draft
 from halo_forge.errors import pluralise
 from halo_forge.results.caveats import answer_faults
 from halo_forge.results.caveats.answer_faults import WHOLE_PROGRAM_STYLES, AnswerFault, fault_of
 from halo_forge.results.caveats.base import MAX_LISTED, Check, GroupedCheck, Judged, JudgedRun, by_frequency
 from halo_forge.results.caveats.limits import has_only_reasoning
-from halo_forge.types import Caveat, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict, thinking
+from halo_forge.types import Caveat, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict
 from halo_forge.types.languages import other_name_pattern
 
 _NEARLY_ALL = 0.7  # of the programs. Some answers print their own examples
@@ -32,30 +32,31 @@ class PerhapsDrafts(Check):
     """Warn if samples may have passed with draft code from a reasoning model's thinking that was cut off.
 
     If the chat template supplies the opening ``<think>``, truncated reasoning has no tags and looks like an answer.
+    A run corrects that itself if its samples show it, so `perhaps_drafts` is left to merges and trainings.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self._with_opened_thinking = 0  # samples that close a thinking block that the chat template has opened
+        self._evidence = OpeningEvidence()
 
     def note(self, judged: Judged) -> None:
-        sample = judged.sample
-        if sample.episode is not None or sample.reasoning:
-            return
-        reading = thinking.read(sample.text)
-        if opened_marks(reading) is not None:
-            self._with_opened_thinking += 1
-        elif reading.marks is None and judged.verdict.passed and not sample.finish_reason.is_complete:
-            self.affected.add(sample)
+        self._evidence.add_sample(judged.sample)
+        if judged.verdict.passed and may_be_draft(judged.sample):
+            self.affected.add(judged.sample)
 
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
-        drafts = self.affected
-        if drafts.samples and self._with_opened_thinking:
-            others = pluralise(self._with_opened_thinking, "sample has", "samples have")
-            what = f"{run.share(drafts)} passed without a </think>, while {others} one and no <think>; "
-            what += "if they were cut off while thinking, a draft passed"
-            option = "add --thinking-opened" if run.record.samples_file else "add --rejudge"
-            yield drafts.caveat("perhaps_drafts", what, f"if the chat template writes the <think>, {option}")
+        drafts, opened = self.affected, self._evidence.opened.total()
+        if not (drafts.samples and opened):
+            return
+
+        others = pluralise(opened, "sample has", "samples have")
+        what = f"{run.share(drafts)} passed without a </think>, while {others} one and no <think>; "
+        what += "if they were cut off while thinking, a draft passed"
+        if self._evidence.opening is not None and run.record.may_have_opened_thinking:
+            yield drafts.caveat("perhaps_drafts", what, "judge them again with benchmark update or benchmark score")
+        else:
+            advice = "if the chat template writes the <think>, give the samples to benchmark score --thinking-opened"
+            yield drafts.caveat("stray_end_marks", what, advice)
 
 
 class AnswerFaults(GroupedCheck[AnswerFault]):

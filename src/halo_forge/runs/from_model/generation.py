@@ -9,6 +9,7 @@ from dataclasses import asdict, replace
 from functools import partial
 from itertools import islice
 
+from halo_forge.answers.opened_thinking import Opening, with_marked_thinking
 from halo_forge.errors import EngineError, EngineUnfit, GenerationStopped, pluralise
 from halo_forge.models.base import (
     ContinuesAnswers,
@@ -118,13 +119,20 @@ class Generation:
                 is_first = False
         return quota, failure
 
-    def try_again(self, scope: Scope) -> EngineError | None:
-        """Run the later tries of the samples that failed. Returns the error if generation failed."""
+    def try_again(self, scope: Scope, opening: Opening | None) -> EngineError | None:
+        """Run the later tries of the samples that failed. Returns the error if generation failed.
+
+        `opening` is what the first tries have shown about the chat template.
+        """
         spec, store, cancel = self._request.spec, self._store, self._session.cancel
         self._expect(scope.count(store.judged_keys))
         with self._open_solver(Counts(0)) as sampler:
-            generate, outage = partial(self._generate, sampler), partial(outage_s, self.model.engine)
-            kind = spec.feedback_kind
+
+            def generate(requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
+                samples = self._generate(sampler, requests)
+                return samples if opening is None else (with_marked_thinking(one, opening) for one in samples)
+
+            kind, outage = spec.feedback_kind, partial(outage_s, self.model.engine)
             later = LaterTries(
                 kind,
                 generate,

@@ -27,6 +27,7 @@ from halo_forge.runs.resuming.reuse import ModelChanges
 from halo_forge.runs.resuming.token_limit import LongerContext, cannot_finish
 from halo_forge.runs.session import costs
 from halo_forge.runs.session.dependencies import mark_unjudgeable
+from halo_forge.runs.session.drafts import judge_drafts_again
 from halo_forge.runs.session.inputs import fitting_problems
 from halo_forge.runs.session.judging import Judging
 from halo_forge.runs.session.outputs import Outputs, human_eval_lines
@@ -117,12 +118,18 @@ class ModelWork(RunWork):
                 failure = generation.draw(scope)
             else:
                 scope, failure = generation.draw_rounds(self.quotas)
+
+        opening = None
+        if self.model.request.spec.policy.changes_stored_answers:  # before the later tries, which a draft needs too
+            with limit.ending_quietly():
+                opening = judge_drafts_again(self.judging, session.store, scope, session.listener)
+
         if self.model.request.spec.max_tries > 1 and failure is None and not limit.is_reached:
             with (
                 noting_a_stop(session.listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {session.hint}"),
                 limit.ending_quietly(),
             ):
-                failure = generation.try_again(scope)
+                failure = generation.try_again(scope, opening)
 
         model = generation.model.description(session.store)
         if failure is None and not limit.is_reached and self._cannot_finish(generation.model, session.store):

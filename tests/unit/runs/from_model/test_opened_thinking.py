@@ -201,6 +201,34 @@ def test_stored_drafts_are_found_without_the_server() -> None:
         assert execute(spec, ignore, threading.Event()).passed == 0
 
 
+def answering_at_once(number: int, body: Body) -> Act:
+    """It answers the question without thinking, so only the run's samples show the opening."""
+    return Act(answer(body, message={"content": "OK"})) if is_question(body) else thinker(LAST)(number, body)
+
+
+def test_drafts_fail_if_only_the_later_samples_show_the_opening() -> None:
+    write_problems("abc")
+    result, _ = asked(answering_at_once)
+    assert (result.passed, [caveat.kind for caveat in result.caveats]) == (0, ["only_reasoning"])
+    assert result.run_record.model.thinking_opened == "<think>"
+    assert sorted(line["text"] for line in read_lines("r.samples.jsonl"))[:2] == [f"<think>\n{DRAFT}"] * 2
+
+
+def test_such_drafts_get_another_try_whose_draft_fails_too() -> None:
+    write_problems("abc")
+    result, _ = asked(answering_at_once, tries=2)
+    assert (result.later_tries[2].samples, result.pass_after_tries[2]) == (3, 0)
+
+
+def test_a_new_draft_fails_in_a_run_whose_drafts_were_judged_again() -> None:
+    write_problems("a")
+    write_lines(
+        "m.jsonl", [{"problem_id": "a", "text": DRAFT, "finish_reason": "length"}, {"problem_id": "a", "text": CLOSED}]
+    )
+    assert run(samples=2)[0].samples.passed == 0
+    assert passes(run(samples=4)[0]) == {"a": (4, 0)}
+
+
 def scored(*texts: str, **settings: Any) -> tuple[int, bool]:
     """How many of the texts pass, and whether a note says that the template has opened the thinking."""
     write_problems("a")
