@@ -27,11 +27,12 @@ from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
 from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.other_tools.trials import ImportedResult
-from halo_forge.results.revisions import OTHER_REVISION, have_different_judges, other_revision
+from halo_forge.results.revisions import MIXED_REVISIONS, OTHER_REVISION, have_different_judges, other_revision
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.stages import is_greedy
 from halo_forge.results.tries import AfterTries, counted_tries, counts_after, first_try
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate
+from halo_forge.types.caveat_kinds import invalidates_score
 
 _MAX_RESULTS_WITH_ALL_PAIRS = 30  # the number of pairs grows with its square
 
@@ -145,6 +146,12 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
             return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"{result.name} lacks samples; finish its run")
     if (overall := pair.difference) is None:
         return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not)
+    for result in (a, b):
+        # Mixed revisions have left the pair untested, unless the user has accepted any judge.
+        invalid = (one for one in result.caveats if invalidates_score(one.kind) and one.kind != MIXED_REVISIONS)
+        if (caveat := next(invalid, None)) is not None:
+            return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"in {result.name}, {caveat.what}")
+
     gaps = list(map(fmean, _grouped_gaps(a, b, ids, k)))
 
     is_significant = pair.p_value is not None and pair.p_value <= alpha

@@ -26,7 +26,7 @@ from halo_forge.experiments.suite_file import Suite
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
 from halo_forge.results.reading.find import load_results
-from halo_forge.results.revisions import describe_judges, has_other_revision, other_revision
+from halo_forge.results.revisions import has_other_revision, other_revision
 from halo_forge.results.schema import Result
 from halo_forge.runs.session.costs import remaining_limit
 from halo_forge.runs.session.outputs import write_file
@@ -141,10 +141,11 @@ class Cells:
             stopped = stopped_early([result for (_, name), result in results.items() if name == benchmark])
             results = {cell: result for cell, result in results.items() if not any(result is one for one in stopped)}
 
-        for cell, result in results.items():  # a cell whose samples are deleted keeps the verdicts that it has
+        for cell, result in results.items():
             column = [other for (_, benchmark), other in results.items() if benchmark == cell[1]]
-            if cell not in self._failures and other_revision(result, column) is not None:
-                self._fail(cell, f"its verdicts come from {describe_judges(result)}")
+            caveat = result.why_invalid or other_revision(result, column)  # without its samples, it keeps its judge
+            if caveat is not None and cell not in self._failures:
+                self._fail(cell, caveat.what)
         return results, {cell: self._failures[cell] for cell in self._specs if cell in self._failures}
 
     def _model(self, cell: Cell, kind: type[RunSpec] = RoundSpec) -> SampledModel:

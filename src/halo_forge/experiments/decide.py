@@ -107,7 +107,7 @@ def decide(
 
     Raises:
         UserError: a run cannot start, or the two are not comparable.
-        Undecidable: no answers could settle the question, or a stored result has another judge.
+        Undecidable: no answers could settle the question, or a result is not valid or has another judge.
         EngineError: too many samples are missing or have no verdict. Finished samples are kept.
         TimeIsUp: ``max_time`` has ended before the first look. After that, it ends the decision as undecided.
         Cancelled: `cancel` was set.
@@ -189,6 +189,7 @@ def _results_at(
             listener(Note(costs.total_text(settings.max_cost, sampled)))
         if isinstance(side, SampledModel):  # a stored result was checked as a whole
             _check_complete(result)
+            _check_valid(result)
     return results
 
 
@@ -422,6 +423,7 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     if has_other_revision(result):
         what = f"the verdicts of {path} come from {describe_judges(result)}, so a difference may come from the judge"
         raise Undecidable(f"no decision: {what}; {how_to_judge_again(result, ())}")
+    _check_valid(result)
     if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
     run = result.run_record
@@ -531,6 +533,11 @@ def _check_complete(result: Result) -> None:
         lacking = result.total_missing + result.total_unscored
         reason = f"{lacking} of {expected} samples of {result.name} have no verdict"
         raise EngineError(f"no decision: {reason}; {HOW_TO_RESUME}")
+
+
+def _check_valid(result: Result) -> None:
+    if (caveat := result.why_invalid) is not None:
+        raise Undecidable(f"no decision: in {quote_path(result.path)}, {caveat}")
 
 
 def _comparable_problems(results: Sequence[Result]) -> list[str]:

@@ -37,6 +37,7 @@ class CaveatKind:
         is_about_model: whether it concerns how the samples were made, and so still holds when they are judged again.
         is_about_whole_run: whether it keeps its severity however few samples it concerns.
         is_about_later_tries: whether it leaves the score of the first try alone.
+        has_own_rule: for a fault, whether other code decides what it does to the exit status and to a gate.
     """
 
     severity: Severity
@@ -45,19 +46,22 @@ class CaveatKind:
     is_about_model: bool = False
     is_about_whole_run: bool = False
     is_about_later_tries: bool = False
+    has_own_rule: bool = False
 
 
 _FAULT, _WARNING, _HINT = CaveatKind(Severity.FAULT), CaveatKind(Severity.WARNING), CaveatKind(Severity.HINT)
+_MISSING = CaveatKind(Severity.FAULT, is_about_whole_run=True, has_own_rule=True)  # a time limit may be the cause
+_UNSCORED = CaveatKind(Severity.FAULT, has_own_rule=True)  # a gate counts if it holds however they would have ended
 
 CAVEAT_KINDS = {
     # Samples or verdicts are missing, or come from another source.
-    "unfinished": CaveatKind(Severity.FAULT, is_about_whole_run=True),
-    "incomplete": CaveatKind(Severity.FAULT, is_about_whole_run=True),
+    "unfinished": _MISSING,
+    "incomplete": _MISSING,
     "time_limit": CaveatKind(Severity.WARNING, is_about_whole_run=True),
-    "too_few_answers": CaveatKind(Severity.FAULT, is_about_whole_run=True),
-    "not_judged": _FAULT,
-    "unjudgeable": _FAULT,
-    "needs_one_process": _FAULT,
+    "too_few_answers": _MISSING,
+    "not_judged": _UNSCORED,
+    "unjudgeable": _UNSCORED,
+    "needs_one_process": _UNSCORED,
     "mixed_revisions": _FAULT,
     "other_revision": _FAULT,
     "mixed_prompts": CaveatKind(Severity.WARNING, is_about_model=True),
@@ -148,6 +152,12 @@ CAVEAT_KINDS = {
 def caveat_kind(name: str) -> CaveatKind:
     """The kind of this name. An unknown one, such as that of a plug-in or a newer version, is a warning."""
     return CAVEAT_KINDS.get(name.removesuffix(LATER), _WARNING)
+
+
+def invalidates_score(name: str) -> bool:
+    """Whether a result with this caveat ends with exit status 3, and leaves a gate undecided."""
+    kind = caveat_kind(name)
+    return kind.severity is Severity.FAULT and not kind.has_own_rule
 
 
 def is_hint(name: str) -> bool:

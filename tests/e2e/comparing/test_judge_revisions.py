@@ -117,9 +117,13 @@ def test_a_merged_run_keeps_the_revision_of_each_verdict(ready: CommandLine) -> 
     lines = ready.lines("parts/2.samples.jsonl")
     ready.write("parts/2.samples.jsonl", *(line | {"judge_revision": JUDGE_REVISION + 1} for line in lines))
     answer = ready("benchmark", "merge", "parts", "-o", "merged.json")
+    assert answer.status == 3
     assert f"revision {JUDGE_REVISION} of the judge and revision {JUDGE_REVISION + 1}" in answer.out
     revisions = [line["judge_revision"] for line in ready.lines("merged.samples.jsonl")]
     assert revisions == [JUDGE_REVISION] * 6 + [JUDGE_REVISION + 1] * 6
+
+    assert ready("benchmark", "update", "merged.json").status == 0
+    assert ready.json("merged.json")["judge_revisions"] == [JUDGE_REVISION]
 
 
 def test_a_decision_against_a_baseline_of_another_judge_is_undecided_before_sampling(ready: CommandLine) -> None:

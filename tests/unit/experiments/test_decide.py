@@ -291,6 +291,9 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
         "judge; to judge it again, run `halo-forge benchmark update bad.json --rejudge`"
     )
 
+    invalid = changed(stored, caveats=[{"kind": "other_model", "what": "another model answered"}])
+    assert refusal(planned, invalid, GOOD, kind=Undecidable) == "no decision: in bad.json, another model answered."
+
     events = Events()
     plan = plan_decision([stored, str], "p.jsonl", options(prompt_revision=2), events, threading.Event())
     assert re.fullmatch(r"str-[0-9a-f]{6}", plan.runs[0].title)

@@ -289,8 +289,19 @@ def test_a_cell_that_cannot_get_the_judge_of_the_others_fails() -> None:
     Path("out/p/old.samples.jsonl").unlink()
 
     found, _ = measured(both)
-    assert found.failures == {("old", "p"): "its verdicts come from revision 1 of the judge"}
+    assert list(found.failures) == [("old", "p")]
+    assert found.failures["old", "p"].startswith("its verdicts come from revision 1 of the judge")
     assert not found.table.ranking
+
+
+def test_a_cell_with_answers_of_another_model_fails_each_time() -> None:
+    with serving() as server:
+        stored = suite({"name": "m", "model": server.url}, samples=1)
+        measured(stored)
+    store_as_old_judge("out/p/m", model="llama", anomalies=["other_model"])
+
+    for _ in range(2):
+        assert measured(stored)[0].failures["m", "p"].startswith("ANOTHER MODEL answered")
 
 
 def test_a_complete_cell_with_tries_gets_the_verdicts_of_a_new_judge() -> None:

@@ -88,6 +88,22 @@ def test_other_weights_are_still_refused() -> None:
         assert "the server has other weights now" in refusal(run, model=server.url, samples=1)
 
 
+def test_stored_answers_of_another_model_are_not_valid_until_the_user_names_it() -> None:
+    with serving() as server:
+        run(model=server.url, samples=1)
+        store_as_old_judge(model="llama", anomalies=["other_model"])
+        assert not run(model=server.url, samples=1)[0].is_done
+        assert run(model=server.url, samples=1, model_name="llama")[0].is_done
+
+
+def test_a_stored_answer_to_a_cut_prompt_is_drawn_again() -> None:
+    run()
+    store_as_old_judge(anomalies=["prompt_cut"])
+    result, _ = run()
+    assert (result.is_done, result.samples.total) == (True, 4)
+    assert not any(line.get("anomalies") for line in read_lines("r.samples.jsonl"))
+
+
 def test_a_scored_file_is_judged_again_with_the_same_settings_only() -> None:
     write_lines("s.jsonl", [{"task_id": "a", "solution": text} for text in (RIGHT, WRONG)])
     run(samples_file="s.jsonl")

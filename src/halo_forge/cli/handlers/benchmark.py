@@ -105,6 +105,8 @@ def _update(before: Result, settings: Mapping[str, Any]) -> int:
     old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
     rest = ", and not complete" if after.missing and not after.is_done else ""
     out().print(f"{quote_path(after.path)}: pass@1 was {old}, and is {new}{rest}", soft_wrap=True)
+    if after.why_invalid is not None:
+        Display(err())(Note.warning(f"{quote_path(after.path)}: {after.why_invalid}"))
     return _exit_status(after)
 
 

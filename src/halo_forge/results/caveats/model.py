@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from halo_forge.errors import pluralise
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.models.remote.discovery.model_names import is_same_name
 from halo_forge.results.caveats.base import (
     MAX_LISTED,
     Affected,
@@ -71,9 +72,13 @@ class OtherModel(GroupedCheck[str]):
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         first_server = (run.record.model.source or "").split(", ")[0]
         requested = first_server.partition("#")[2]  # the model's name may be --model-name
-        for name, affected in by_frequency(self.groups)[:MAX_LISTED]:
+        named = run.result.model or ""
+        others = [(name, affected) for name, affected in by_frequency(self.groups) if not is_same_name(name, named)]
+        for name, affected in others[:MAX_LISTED]:
             what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {requested or run.result.model}"
-            yield affected.caveat("other_model", what, "load the model that you mean, and start over with --fresh")
+            advice = "load the model that you mean, and start over with --fresh"
+            advice += ", or give this name as --model-name if both names are one model"
+            yield affected.caveat("other_model", what, advice)
 
 
 class SeveralModels(GroupedCheck[str]):
