@@ -287,6 +287,7 @@ def _prepare(
     for entry, name, output in zip(entries, names, outputs, strict=True):
         if isinstance(entry, Result):
             _check_stored_result(entry, spec.for_problems(problem_set.problems))
+            _check_valid(entry)
             stored = StoredResult(name, entry, output, seed)
             sides.append(stored)
             problems = stored.shared_problems(problems)
@@ -420,10 +421,6 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     path = quote_path(result.path)
     if result.missing:  # they would bias the decision, as in `_check_complete`
         raise EngineError(f"no decision: {path} lacks samples; finish its run, or give its model")
-    if has_other_revision(result):
-        what = f"the verdicts of {path} come from {describe_judges(result)}, so a difference may come from the judge"
-        raise Undecidable(f"no decision: {what}; {how_to_judge_again(result, ())}")
-    _check_valid(result)
     if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
     run = result.run_record
@@ -536,8 +533,13 @@ def _check_complete(result: Result) -> None:
 
 
 def _check_valid(result: Result) -> None:
+    """Raise `Undecidable` if a result has another judge than new samples get, or a score that is wrong."""
+    path = quote_path(result.path)
+    if has_other_revision(result):
+        what = f"the verdicts of {path} come from {describe_judges(result)}, so a difference may come from the judge"
+        raise Undecidable(f"no decision: {what}; {how_to_judge_again(result, ())}")
     if (caveat := result.why_invalid) is not None:
-        raise Undecidable(f"no decision: in {quote_path(result.path)}, {caveat}")
+        raise Undecidable(f"no decision: in {path}, {caveat}")
 
 
 def _comparable_problems(results: Sequence[Result]) -> list[str]:
