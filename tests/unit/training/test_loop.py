@@ -159,6 +159,19 @@ def test_a_phase_is_an_ordinary_run(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     assert specs == [PhaseSpec(model="m", prompts="train", only="ids", output=output, **given)]
 
 
+@pytest.mark.parametrize("for_training", [False, True])
+def test_an_unfinished_test_gets_the_new_judge_and_samples_for_training_do_not(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, for_training: bool
+) -> None:
+    specs, stored = executed(monkeypatch, missing=0), Path(__file__).parents[2] / "golden/earlier/a53b244d"
+    shutil.copy(stored / "stdin.run.json", tmp_path / "baseline.run.json")
+    shutil.copy(stored / "stdin.samples.jsonl", tmp_path / "x.samples.jsonl")
+
+    phase = Path("trained"), "test", Path("ids"), Sampling(1, 0.8), 7, tmp_path / "x.json"
+    runner(PLAN, tmp_path).sample(*phase, for_training=for_training)
+    assert [spec.rejudge for spec in specs] == [not for_training]
+
+
 def test_an_engine_that_failed_is_not_tried_in_later_phases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     specs = executed(monkeypatch, missing=0)
     run = runner(PLAN, tmp_path)
