@@ -67,14 +67,19 @@ def test_two_earlier_results_both_get_the_warning_because_their_judges_may_diffe
 
 
 @pytest.mark.quick
-def test_the_gate_keeps_its_status_and_the_printed_command_makes_the_comparison_fair(ready: CommandLine) -> None:
+def test_the_gate_is_undecided_and_the_printed_command_makes_the_comparison_fair(ready: CommandLine) -> None:
     unfair = ready("benchmark", "compare", "240e8ef.json", "new.json", *GATE)
-    assert (unfair.status, WARNING in unfair.out) == (1, True)
+    assert (unfair.status, WARNING in unfair.out) == (4, True)
     (command,) = re.findall("`halo-forge (.*)`", unfair.out)
     assert ready(*shlex.split(command)).status == 0
     assert ready.json("240e8ef.json")["passed"] == 12
     fair = ready("benchmark", "compare", "240e8ef-rejudged.json", "new.json", *GATE)
     assert (fair.status, "judge" in fair.out.replace("rejudged", "")) == (0, False), fair.out
+
+
+def test_force_gates_results_of_different_judges_as_they_are(ready: CommandLine) -> None:
+    forced = ready("benchmark", "compare", "240e8ef.json", "new.json", *GATE, "--force")
+    assert (forced.status, WARNING in forced.out) == (1, True)
 
 
 @pytest.mark.parametrize("form", ["markdown", "json", "csv", "latex"])
@@ -85,13 +90,9 @@ def test_every_format_has_the_warning_and_so_has_the_log(ready: CommandLine, for
     assert WARNING in (ready.directory / "page.html").read_text()
 
 
-def test_a_stored_run_keeps_its_verdicts_until_it_is_judged_again(ready: CommandLine) -> None:
-    kept = ready(*RUN, "-o", "19019d6.json")
-    assert "the stored verdicts come from an earlier release's judge" in kept.err
-    assert (ready.json("19019d6.json")["passed"], ready.json("19019d6.json")["judge_revisions"]) == (12, [0])
-    assert kinds(hf.compare(ready.directory / "19019d6.json", ready.directory / "new.json"))
-
-    assert ready(*RUN, "-o", "19019d6.json", "--rejudge").status == 0
+def test_a_finished_run_that_is_repeated_gets_new_verdicts(ready: CommandLine) -> None:
+    assert ready.json("19019d6.json")["passed"] == 12
+    assert ready(*RUN, "-o", "19019d6.json").status == 0
     assert ready.json("19019d6.json")["passed"] == 0
     assert not kinds(hf.compare(ready.directory / "19019d6.json", ready.directory / "new.json"))
 
@@ -99,15 +100,15 @@ def test_a_stored_run_keeps_its_verdicts_until_it_is_judged_again(ready: Command
 def test_a_new_sample_does_not_inherit_an_earlier_verdict_on_its_program(ready: CommandLine) -> None:
     assert ready(*RUN, "-n", "3", "-o", "19019d6.json").status == 0
     result = ready.json("19019d6.json")
-    assert (result["outcomes"], result["samples"]["repeats"]) == ({"accepted": 12, "wrong_answer": 24}, 12)
-    assert "mixed_revisions" in [caveat["kind"] for caveat in result["caveats"]]
+    assert (result["outcomes"], result["samples"]["repeats"]) == ({"wrong_answer": 36}, 24)
+    assert result["judge_revisions"] == [JUDGE_REVISION]
 
 
-def test_later_tries_by_another_judge_make_a_mixed_result(ready: CommandLine) -> None:
+def test_later_tries_have_the_same_judge_as_the_first(ready: CommandLine) -> None:
     assert ready(*RUN, "--tries", "2", "-o", "f7b5bedd.json").status == 0
     result = ready.json("f7b5bedd.json")
-    assert result["judge_revisions"] == [0, JUDGE_REVISION]
-    assert [caveat["kind"] for caveat in result["caveats"]].count("mixed_revisions") == 1
+    assert result["judge_revisions"] == [JUDGE_REVISION]
+    assert result["later_tries"]["2"]["samples"] == 12
 
 
 def test_a_merged_run_keeps_the_revision_of_each_verdict(ready: CommandLine) -> None:
@@ -116,16 +117,20 @@ def test_a_merged_run_keeps_the_revision_of_each_verdict(ready: CommandLine) -> 
     lines = ready.lines("parts/2.samples.jsonl")
     ready.write("parts/2.samples.jsonl", *(line | {"judge_revision": JUDGE_REVISION + 1} for line in lines))
     answer = ready("benchmark", "merge", "parts", "-o", "merged.json")
+    assert answer.status == 3
     assert f"revision {JUDGE_REVISION} of the judge and revision {JUDGE_REVISION + 1}" in answer.out
     revisions = [line["judge_revision"] for line in ready.lines("merged.samples.jsonl")]
     assert revisions == [JUDGE_REVISION] * 6 + [JUDGE_REVISION + 1] * 6
 
+    assert ready("benchmark", "update", "merged.json").status == 0
+    assert ready.json("merged.json")["judge_revisions"] == [JUDGE_REVISION]
 
-def test_a_decision_against_a_stored_baseline_warns_before_and_after_sampling(ready: CommandLine) -> None:
+
+def test_a_decision_against_a_baseline_of_another_judge_is_undecided_before_sampling(ready: CommandLine) -> None:
     answer = ready("benchmark", "decide", "-m", "240e8ef.json", *RUN[2:6], "-o", "out")
-    assert WARNING in answer.err
-    assert "`halo-forge benchmark score 240e8ef.samples.jsonl --prompts uncalled.jsonl" in answer.out
-    assert WARNING in ready("benchmark", "compare", "out").out
+    assert (answer.status, WARNING in answer.err) == (4, True)
+    assert "`halo-forge benchmark score 240e8ef.samples.jsonl --prompts SET" in answer.err
+    assert not (ready.directory / "out").exists()
 
 
 def test_a_decision_judges_the_samples_again_that_it_takes_from_an_earlier_run(ready: CommandLine) -> None:
