@@ -3,6 +3,7 @@
 import gc
 import os
 import socket
+import sys
 from collections.abc import Generator, Iterator
 
 import hypothesis
@@ -82,6 +83,13 @@ def no_consoles_of_other_tests() -> None:
     """A console decides on colours and width when it is made, and another test may have pretended a terminal."""
     terminal.out.cache_clear()
     terminal.err.cache_clear()
+
+
+@pytest.fixture(autouse=True)
+def no_completions_of_other_tests() -> None:
+    """The rewards remember what completions have shown about the chat template, and each test has its own model."""
+    if (module := sys.modules.get("halo_forge.rewards.opened_thinking")) is not None:
+        vars(module)["_seen"] = module.OpeningEvidence()
 
 
 @pytest.fixture(autouse=True)

@@ -18,7 +18,7 @@ from halo_forge.types.thinking import THINK, Marks, Reading
 
 _STARTS_AS_PROSE = re.compile(r"\s*+[A-Z][a-z']*+,? \w")
 _LAST_CHARACTERS = ".!?)*`>"  # of a sentence, a code block or a special token
-_TOO_MANY_FOR_CHANCE = 3  # texts with only an end mark
+TOO_MANY_FOR_CHANCE = 3  # texts with only an end mark
 _UNSURE_WEIGHT = 0.25  # cut thinking often looks finished, and at a low token limit most texts are cut
 
 
@@ -107,7 +107,7 @@ class OpeningEvidence:
         """What at least half of these texts show. A model that does not think may write an end mark now and then."""
         count = self.opened.total()
         may_be_cut = self.broken >= _UNSURE_WEIGHT * self.unsure  # a limit that cuts many texts breaks some off
-        unsure = self.unsure * (_UNSURE_WEIGHT if count >= _TOO_MANY_FOR_CHANCE and may_be_cut else 1)
+        unsure = self.unsure * (_UNSURE_WEIGHT if count >= TOO_MANY_FOR_CHANCE and may_be_cut else 1)
         if not count or count < self.plain + unsure:
             return None
         return Opening(max(self.opened, key=lambda marks: (self.opened[marks], marks.start)))

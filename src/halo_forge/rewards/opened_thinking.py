@@ -1,7 +1,8 @@
 """Adds the opening thinking tag, such as ``<think>``, to the completions of a batch whose prompts ended with it.
 
 Without it, a completion that is cut off while thinking looks like an answer, and a draft in it would be rewarded.
-The setting ``thinking_opened`` says whether they did, or else each prompt, or else the other completions.
+The setting ``thinking_opened`` says whether they did, or else each prompt, or else the other completions:
+those of the batch, and then all that this process has seen, because verl passes one at a time.
 A message whose content only repeats its cut thinking loses that content, for the same reason.
 """
 
@@ -9,15 +10,18 @@ from __future__ import annotations
 
 import logging
 import re
+import threading
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any
 
-from halo_forge.answers.opened_thinking import Opening, OpeningEvidence, repeats_thinking
+from halo_forge.answers.opened_thinking import TOO_MANY_FOR_CHANCE, Opening, OpeningEvidence, repeats_thinking
 from halo_forge.rewards.episodes import Text, text_of, thinking_of
 from halo_forge.types import FinishReason, thinking
 
 _log = logging.getLogger(__name__)
+_seen = OpeningEvidence()  # of all completions whose prompts did not show the opening
+_seen_lock = threading.Lock()
 
 # <|im_start|>assistant\n, <|assistant|>, Assistant: or [/INST]
 _ASSISTANT_HEADER = re.compile(
@@ -46,17 +50,21 @@ def with_opened_thinking(
     if token_ids is not None and all(ids is not None for ids in token_ids):
         finishes = _finish_reasons(token_ids)
     batch, unstated = OpeningEvidence(), OpeningEvidence()
-    for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
-        message = _last_reply(episode)
-        for evidence in (batch,) if is_stated else (batch, unstated):
-            evidence.add(text_of(message), finish, thought_apart=thinking_of(message) is not None)
+    with _seen_lock:
+        for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
+            message = _last_reply(episode)
+            for evidence in (batch,) if is_stated else (batch, unstated, _seen):
+                evidence.add(text_of(message), finish, thought_apart=thinking_of(message) is not None)
+        # A stray end mark in the first completion must not cost the next ones their rewards.
+        remembered = _seen.opening if _seen.opened.total() >= TOO_MANY_FOR_CHANCE else None
 
-    if unstated.opening is not None:
-        _warn_of_guess(unstated.opening.marks)
+    guess = unstated.opening or remembered
+    if guess is not None:
+        _warn_of_guess(guess.marks)
 
     tagged: list[Text] = []
     for episode, finish, is_stated in zip(episodes, finishes, stated, strict=True):
-        opening = Opening(is_stated=True) if is_stated else unstated.opening
+        opening = Opening(is_stated=True) if is_stated else guess
         if not isinstance(episode, str) and not finish.is_complete and _is_copy(_last_reply(episode)):
             tagged.append([{**message, "content": ""} if _is_copy(message) else message for message in episode])
         elif opening is None or _has_lost_empty_thinking(episode, finish, batch):
@@ -70,7 +78,7 @@ def with_opened_thinking(
 
 @cache
 def _warn_of_guess(marks: thinking.Marks) -> None:
-    what = f"a batch shows that the chat template writes {marks.start}, so a completion without {marks.end} gets 0"
+    what = f"the completions show that the chat template writes {marks.start}, so one without {marks.end} gets 0"
     _log.warning("%s; pass thinking_opened=True for all batches, or False if that is wrong", what)
 
 

@@ -33,7 +33,7 @@ class RewardSettings:
         partial_credit: use the fraction of passed tests as the reward.
         no_verdict: the reward of an answer that could not be judged; ``None`` means no reward.
         allow_in_process: accept problems whose tests run in the answer's own process, and projects without a warning.
-        thinking_opened: whether the chat template ends with a tag like ``<think>``; ``None`` checks the batch.
+        thinking_opened: whether the chat template ends with a tag like ``<think>``; ``None`` infers that.
         defaults: default values of problem fields, for rows that lack them.
     """
 

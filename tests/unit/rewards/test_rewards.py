@@ -424,6 +424,23 @@ def test_the_other_completions_show_the_opening_but_a_stray_end_mark_does_not() 
     assert code_reward(["?"] * 4, [DRAFT, closed, whole, RIGHT], tests=[TESTS] * 4) == [1, 1, 1, 1]
 
 
+def test_earlier_calls_show_the_opening_to_a_trainer_that_passes_one_completion() -> None:
+    score = partial(compute_score, "x", ground_truth=TESTS)
+    assert [score(f"Easy.</think>{RIGHT}") for _ in range(3)] == [1, 1, 1]
+    assert score(DRAFT) == 0
+    assert code_reward(["?"] * 2, [DRAFT, DRAFT], tests=[TESTS] * 2) == [0, 0]
+
+    assert score(DRAFT, thinking_opened=False) == 1
+    finished = code_reward(["?"] * 2, [RIGHT, DRAFT], tests=[TESTS] * 2, completion_ids=[[5, 2], [5, 6, 7]])
+    assert finished == [1, 0]
+
+
+def test_stray_end_marks_in_earlier_calls_cost_no_reward() -> None:
+    stray = f"Easy.</think>{RIGHT}"
+    answers = [stray, RIGHT, RIGHT, RIGHT, stray, RIGHT, stray, RIGHT]
+    assert [compute_score("x", answer, TESTS) for answer in answers] == [1] * len(answers)
+
+
 def test_a_call_that_the_trainer_has_found_in_cut_thinking_earns_nothing() -> None:
     call = {"function": {"name": "run", "arguments": {"code": RIGHT}}}
     cut, at_once = ([{"role": "assistant", "content": text, "tool_calls": [call]}] for text in ("But first", ""))
