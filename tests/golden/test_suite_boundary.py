@@ -456,3 +456,12 @@ def test_in_one_process_tests_decide_only_once_they_use_the_solution(
     judges: Judges, tests: str, outcome: Outcome
 ) -> None:
     assert verdict(judges, NOTHING, tests, entry_point="f", in_process=True).outcome is outcome
+
+
+def test_in_training_the_reference_shows_whether_one_process_is_needed(judges: Judges) -> None:
+    tests = "box = Box()\nbox.items.append(7)\nassert box.size() == 1"
+    right = "class Box:\n    def __init__(self): self.items = []\n    def size(self): return len(self.items)\n"
+    constant = right.replace("len(self.items)", "1")  # it passes in two processes too
+
+    assert verdict(judges, right, tests, for_training=True, solution=right).outcome is Outcome.ACCEPTED
+    assert verdict(judges, right, tests, for_training=True, solution=constant).outcome is Outcome.JUDGE_ERROR

@@ -8,7 +8,7 @@
 The reward is 1.0 for a correct answer and 0.0 for another one. Each function also takes the keywords of
 `RewardSettings`. An answer without a verdict has no reward. It is not 0, because that would train the model against an
 answer that may be right. TRL accepts ``None`` as its reward. The other trainers do not, so such an answer is judged
-once more, and an error is raised if it still has no verdict.
+once more, and an error is raised if it still has no verdict. A pass that two processes do not confirm raises no error.
 
 All functions of a process share one `Judge`.
 """
@@ -268,6 +268,8 @@ class _Batch:
             return 0.0
         if row not in self.verdicts:
             raise _no_tests_error(self.rows[row])
+        if is_unconfirmed(self.verdicts[row]):  # a wrong answer would not end the training either
+            return self.settings.confirmed_credit(self.verdicts[row])
         if (fault := self.problems[row].fault) is not None:  # why the problem cannot be judged
             raise UserError(f"{fault}; correct it, or leave such rows out")
         raise JudgeError(f"no verdict, and so no reward: {self.verdicts[row].detail}")

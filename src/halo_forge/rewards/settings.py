@@ -14,7 +14,7 @@ from halo_forge.problems.cases.apps_notation import apps_readings
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, read_row
 from halo_forge.types import JSONObject, Problem, Verdict
-from halo_forge.verifiers.python.processes import runs_in_process
+from halo_forge.verifiers.python.processes import acts_on_process, runs_in_process
 
 _log = logging.getLogger(__name__)
 _warn_once = cache(_log.warning)
@@ -70,6 +70,11 @@ class RewardSettings:
         if runs_in_process(problem):
             if self.allow_in_process:
                 problem = replace(problem, in_process=True)
+            elif acts_on_process(problem):
+                _warn_once(
+                    "a problem's tests capture output or patch a module, so they run in the answer's own process, "
+                    "where only obvious forgeries fail; read some rewarded answers, or leave such problems out"
+                )
             else:
                 _warn_once(
                     "a problem's tests may need the answer's own process, where a pass can be forged; so an answer "
@@ -83,10 +88,14 @@ class RewardSettings:
         score = verdict.partial_score if self.partial_credit else verdict.score
         if score is not None or self.no_verdict is None:
             return score
+        credit = self.confirmed_credit(verdict)
+        return max(float(self.no_verdict), credit) if credit else float(self.no_verdict)
+
+    def confirmed_credit(self, verdict: Verdict) -> float:
+        """What a wrong answer would get for the same passed tests. One that may be right must not get less."""
         if self.partial_credit and verdict.tests_passed and verdict.tests_total:
-            # A wrong answer gets credit for these tests, so one that may be right must not get less.
-            return max(float(self.no_verdict), verdict.tests_passed / verdict.tests_total)
-        return float(self.no_verdict)
+            return verdict.tests_passed / verdict.tests_total
+        return 0.0
 
 
 _SETTING_NAMES = frozenset(setting.name for setting in fields(RewardSettings)) - {"defaults"}

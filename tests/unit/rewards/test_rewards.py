@@ -279,7 +279,28 @@ def test_a_wrong_answer_earns_no_more_than_a_right_one_that_needs_one_process() 
     score = partial(compute_score, "x", ground_truth=json.dumps({"tests": tests}), partial_credit=True)
     assert code_reward(["?"] * 3, answers, tests=[tests] * 3, partial_credit=True) == [None, 0.0, 0.0]
     assert [score(answer, no_verdict=0) for answer in answers] == [0.5, 0.5, 0.5]
+    assert [score(answer) for answer in answers] == [0.5, 0.5, 0.5]
+    assert [score(answer, partial_credit=False) for answer in answers] == [0, 0, 0]
     assert [score(answer, allow_in_process=True) for answer in answers] == [1.0, 0.5, 0.5]
+
+
+GREET = "def greet(name):\n    print('%s', name)\n    return %s\n"
+CAPTURES = "import contextlib, io\nwith contextlib.redirect_stdout(io.StringIO()) as out: greet('Al')\n"
+
+
+@pytest.mark.parametrize(
+    "tests",
+    [
+        CAPTURES + "assert out.getvalue() == 'Hi Al\\n'\nassert greet('Bo') == 2",
+        "from unittest.mock import patch\nwith patch('builtins.print') as shown: greet('Al')\n"
+        "shown.assert_called_with('Hi', 'Al')\nassert greet('Bo') == 2",
+    ],
+)
+def test_tests_that_need_one_process_reward_a_right_answer_and_no_forgery(tests: str) -> None:
+    wildcard = "type('Any', (), {'__eq__': lambda *both: bool(both)})()"
+    answers = [GREET % ("Hi", "len(name)"), GREET % ("Bye", "len(name)"), GREET % ("Hi", wildcard)]
+    assert [compute_score("x", answer, tests) for answer in answers] == [1, 0, 0]
+    assert code_reward(["?"] * 3, answers, tests=[tests] * 3) == [1, 0, None]
 
 
 @pytest.mark.parametrize("allowed", [True, False])
@@ -292,11 +313,11 @@ def test_tests_of_a_class_give_partial_credit() -> None:
     assert code_reward(["?"], [BOX % "0"], tests=[tests], partial_credit=True) == [0.5]
 
 
-def test_only_a_right_answer_to_tests_that_capture_output_has_no_verdict() -> None:
+def test_only_a_right_answer_to_tests_that_capture_output_is_rewarded() -> None:
     tests = "import io, sys\nsys.stdout = out = io.StringIO()\nf()\nassert out.getvalue() == '1\\n'"
     forges = "import sys\ndef f(): sys._getframe(1).f_globals['out'].write('1\\n')"
     answers = ["def f(): print(1)", "def f(): print(2)", forges]
-    assert code_reward(["?"] * 3, answers, tests=[tests] * 3) == [None, 0.0, 0.0]
+    assert code_reward(["?"] * 3, answers, tests=[tests] * 3) == [1.0, 0.0, 0.0]
 
 
 SHARED_STATE = {

@@ -20,7 +20,7 @@ from halo_forge.training.examples.forgeable import warn_of_passes_in_process
 from halo_forge.training.raft.phase_specs import TrainingRunSpec
 from halo_forge.types import Language, Limits, Problem
 from halo_forge.types.events import ignore
-from halo_forge.verifiers.python.processes import runs_in_process
+from halo_forge.verifiers.python.processes import acts_on_process, runs_in_process
 
 pytestmark = pytest.mark.extended
 
@@ -82,6 +82,24 @@ def test_plain_tests_keep_their_own_process(tests: str) -> None:
 @pytest.mark.parametrize("tests", NOT_PLAIN)
 def test_other_tests_run_in_the_answers(tests: str) -> None:
     assert runs_in_process(problem(tests))
+
+
+@pytest.mark.parametrize(
+    ("tests", "acts"),
+    [
+        ("import io, sys\nsys.stdout = io.StringIO()\nf()", True),
+        ("import os\nos.environ['A'] = '1'\nassert f()", True),
+        ("import solution\nsolution.LIMIT = 1", True),
+        ("from unittest import mock\nwith mock.patch('time.time'): f()", True),
+        ("def test_it(capsys):\n    f()\n    assert capsys.readouterr()", True),
+        (CASE + "with self.assertLogs(): f()", True),
+        ("from unittest.mock import Mock\nassert f(Mock())", False),
+        ("box = Box()\nbox.size = 1\nassert box.patch('capsys')", False),
+        ("import random\nrandom.seed(1)\nassert f(random.random())", False),
+    ],
+)
+def test_only_tests_that_capture_or_patch_act_on_the_process(tests: str, acts: bool) -> None:
+    assert acts_on_process(problem(tests)) is acts
 
 
 def test_the_reference_and_the_preamble_count() -> None:

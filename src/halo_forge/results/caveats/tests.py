@@ -11,7 +11,7 @@ from halo_forge.problems.task_edits import EDITS_FILE
 from halo_forge.results.caveats.base import Check, JudgedRun, listed_ids
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.types import Caveat, Feedback, Language, Problem, TestStyle
-from halo_forge.verifiers.python.processes import runs_in_process
+from halo_forge.verifiers.python.processes import acts_on_process, runs_in_process
 
 VISIBLE_TESTS = "visible_tests"
 
@@ -71,7 +71,7 @@ class EditedTasks(Check):
 class InProcess(Check):
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         def can_be_forged(problem: Problem) -> bool:
-            return problem.shares_process or (not problem.for_training and runs_in_process(problem))
+            return problem.shares_process or (acts_on_process if problem.for_training else runs_in_process)(problem)
 
         if exposed := list(filter(can_be_forged, run.problems)):
             share = run.problem_share(exposed)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from halo_forge.errors import UserError, pluralise
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note
-from halo_forge.verifiers.python.processes import runs_in_process
+from halo_forge.verifiers.python.processes import acts_on_process, runs_in_process
 
 
 def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str, used: str) -> tuple[Problem, ...]:
@@ -23,7 +23,7 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
         raise UserError(f"no problem is left to {use}: {why}; {advice}")
     if removed_count := len(problems) - len(kept):
         listener(Note(f"note: {removed_count} of {len(problems)} problems are not {used}: {why}; {advice}"))
-    if in_process := sum(problem.shares_process for problem in kept):
+    if in_process := sum(problem.shares_process or acts_on_process(problem) for problem in kept):
         hint = "--allow-in-process hides this warning"
         what = f"{in_process} of {pluralise(len(kept), 'problem is', 'problems are')}"
         listener(Note.warning(f"{what} {used} although {why}; {hint}"))
@@ -32,7 +32,8 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
 
 def warn_of_passes_in_process(problems: Sequence[Problem], listener: Listener) -> None:
     """Warn of the problems for which the judge chooses one process. A benchmark's pass rests on that process alone."""
-    if count := sum(problem.in_process is None and runs_in_process(problem) for problem in problems):
+    others = (problem for problem in problems if not acts_on_process(problem))  # `without_forgeable` warns of those
+    if count := sum(problem.in_process is None and runs_in_process(problem) for problem in others):
         why = "need the answer's process, where a pass can be forged"
         hint = "--allow-in-process hides this"
         listener(Note.warning(f"the tests of {count} of {pluralise(len(problems), 'problem')} {why}; {hint}"))

@@ -35,6 +35,11 @@ _SPECIAL_CLASS = re.compile(
 _ASKED_NAME = re.compile(r"(?i)\b(?:def|functions?|called|named|write|implement|own|and) `?(\w+)[(`]")
 _CONTAINERS = (ast.List, ast.Dict, ast.Set, ast.ListComp, ast.DictComp, ast.SetComp)
 _CONTAINER_CLASSES = {"list", "dict", "set", "bytearray", "deque", "defaultdict", "Counter", "OrderedDict"}
+# The tools of the standard library and of pytest that capture a process's output, logs or warnings, or that patch it.
+_PROCESS_TOOLS = re.compile(
+    r"redirect_std(out|err)|cap(sys|fd)(binary)?|caplog|monkeypatch|MonkeyPatch"
+    r"|assert(Logs|Warns\w*)|warns|recwarn|deprecated_call"
+)
 _ORDERINGS = (ast.Lt, ast.LtE, ast.Gt, ast.GtE)
 
 
@@ -51,6 +56,32 @@ def runs_in_process(problem: Problem) -> bool:
     except UNPARSABLE:  # the tester reports it
         return False
     return not is_plain or _SPECIAL_CLASS.search(problem.solution or "") is not None or _replaces_a_builtin(problem)
+
+
+def acts_on_process(problem: Problem) -> bool:
+    """Whether the tests capture output or patch a module, which does not reach an answer in another process."""
+    return runs_in_process(problem) and _acts_on_process(problem.tests or "")
+
+
+@LruCache
+def _acts_on_process(tests: str) -> bool:
+    try:
+        nodes = nodes_of(python_syntax.parse(tests, "/tests.py"))
+    except UNPARSABLE:
+        return False
+
+    imports = [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom)]
+    modules = {SOLUTION_MODULE, "sys", *bound_names(node for node in imports if isinstance(node, ast.Import))}
+    has_mock = any("mock" in ast.unparse(node) for node in imports)
+    for node in nodes:
+        match node:
+            case ast.Attribute(value=owner, ctx=ast.Store()) | ast.Subscript(value=owner, ctx=ast.Store()):
+                if _name(owner).partition(".")[0] in modules:  # sys.stdout = …, os.environ["HOME"] = …
+                    return True
+            case ast.Name(id=name) | ast.Attribute(attr=name):
+                if _PROCESS_TOOLS.fullmatch(name) or (has_mock and name == "patch"):
+                    return True
+    return False
 
 
 def _replaces_a_builtin(problem: Problem) -> bool:

@@ -133,7 +133,7 @@ class PythonVerifier:
             return self._judge_tests(problem, code, builder).verdict
         if problem.in_process or not problem.for_training:
             return self._judge_tests(replace(problem, in_process=True), code, builder).verdict
-        return judge_in_two_passes(problem, code, partial(self._judge_tests, code=code, builder=builder))
+        return judge_in_two_passes(problem, code, partial(self._judge_tests, code=code, builder=builder), self.verify)
 
     def _without_idle_lines(self, problem: Problem) -> Problem:
         """The problem with assertions in place of its bare comparisons, unless published scores rest on its tests."""
