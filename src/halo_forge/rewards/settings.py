@@ -13,6 +13,7 @@ from halo_forge.errors import UserError, closest, quote
 from halo_forge.problems.cases.apps_notation import apps_readings
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, read_row
+from halo_forge.rewards.whole_numbers import with_whole_numbers
 from halo_forge.types import JSONObject, Problem, Verdict
 from halo_forge.verifiers.python.processes import acts_on_process, runs_in_process
 
@@ -62,7 +63,7 @@ class RewardSettings:
 
         A column ``solution`` may hold anything, so `reference` counts only where the cases may be in APPS's notation.
         """
-        problem = read_row(row, self.defaults)
+        problem = with_whole_numbers(read_row(row, self.defaults), row, self.defaults)
         if problem.solution is None and _defines_function(reference, problem) and apps_readings(problem):
             problem = replace(problem, solution=str(reference))
 

@@ -481,3 +481,28 @@ def test_projects_are_rewarded_with_one_warning_unless_they_are_allowed(caplog: 
     assert (reward(allow_in_process=True), caplog.messages) == ([1.0, 1.0], [])
     assert reward() == reward() == [1.0, 1.0]
     assert ["allow_in_process=True" in message for message in caplog.messages] == [True]
+
+
+@pytest.mark.parametrize(
+    ("case", "right", "wrong"),
+    [
+        ({"args": [3.0], "expected": "xxx"}, "def f(n): return 'x' * n", "def f(n): return 'x' * (n + 1)"),
+        ({"args": [[1.0, 0.5]], "expected": 0.5}, "def f(a): return a[a[0]]", "def f(a): return a[0]"),
+        ({"args": [3.0], "expected": "3.0"}, "def f(x): return str(x)", "def f(x): return str(int(x))"),
+        ({"args": [2.0], "expected": 1.0}, "def f(n): return len(range(n)) / 2 + 1e-9", "def f(n): return n"),
+    ],
+)
+def test_a_whole_number_that_became_a_float_costs_no_reward(case: dict[str, Any], right: str, wrong: str) -> None:
+    columns = {"cases": [[case]] * 2, "entry_point": ["f"] * 2, "language": ["python"] * 2}
+    assert code_reward(["Write f."] * 2, [right, wrong], **columns) == [1, 0]
+
+
+def test_floats_in_a_ground_truth_are_whole_numbers_only_if_it_is_no_text() -> None:
+    truth = {"fn_name": "f", "inputs": [[3.0]], "outputs": ["xxx"]}
+    assert compute_score("x", "def f(n): return 'x' * n", truth) == 1
+    assert compute_score("x", "def f(n): return 'x' * n", json.dumps(truth)) == 0
+
+
+def test_a_program_gets_the_whole_number_that_became_a_float() -> None:
+    truth = {"inputs": [[3.0]], "outputs": [[9.0]]}
+    assert [compute_score("x", f"print(int(input()) {operator} 2)", truth) for operator in ("**", "*")] == [1, 0]
