@@ -21,6 +21,7 @@ from halo_forge.errors import ProblemFileError, convert_errors
 from halo_forge.problems import jsonl
 from halo_forge.problems.records.unpack import Unreadable, decode_value
 from halo_forge.types import Checker, JSONObject, Language, Limits, Problem, SampleForm, TestStyle
+from halo_forge.types.calls import StatedError
 from halo_forge.types.languages import NAMES
 from halo_forge.types.problem import OtherReading
 from halo_forge.types.project import Project
@@ -51,6 +52,10 @@ def problem_of_keys(keys: JSONObject, record: Record, source: Source) -> Problem
     if readings := keys.get("other_readings"):
         with convert_errors(msgspec.ValidationError, to=source.error, prefix=source.at(record)):
             problem = replace(problem, other_readings=msgspec.convert(readings, tuple[OtherReading, ...]))
+    if stated := keys.get("stated_error"):
+        with convert_errors(msgspec.ValidationError, to=source.error, prefix=source.at(record)):
+            comparison = replace(problem.comparison, stated_error=msgspec.convert(stated, StatedError))
+        problem = replace(problem, comparison=comparison)
     return replace(
         problem,
         any_language=keys.get("any_language") is True,
@@ -121,6 +126,8 @@ def _problem_keys(problem: Problem, limits: Limits) -> JSONObject:
         keys |= {"comparison": comparison.match.value, "case_sensitive": comparison.case_sensitive}
         if comparison.match in jsonl.TOLERANT_MATCHES:
             keys["tolerance"] = comparison.tolerance
+        if comparison.stated_error is not None:
+            keys["stated_error"] = comparison.stated_error
     if problem.custom is not None:
         keys |= {"command": problem.custom.command, "files": dict(problem.custom.files)}
     if problem.project is not None:

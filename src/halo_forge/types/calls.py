@@ -15,6 +15,13 @@ _OWN_START = re.compile(
 )  # LeetCode's suites have a line before it
 _FINDING = re.compile(r"^try: _function, _is_method = Solution\(\)\.(\w+), True\n.*", re.MULTILINE)
 _HELPER = re.compile(r"\nexec\('''(?:[^\\']++|\\.)*+''', _helper\)  # (\w+)")
+_STATED_ERROR = re.compile(r'\n_helper\["STATED_ERROR"\] = .*')
+
+StatedError = tuple[float, float]
+"""The absolute and the relative error that a statement allows, of which a number has to meet one.
+
+It follows from the prompt, so no hash covers it, and the hashes of named sets do not depend on how prompts are read.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +63,7 @@ class Calls:
         may_wrap: whether a method of ``Solution`` may return the expected value in a list, as in APPS.
         parameters: not hashed: their names, if the row shows them and the prompt does not.
         longest_list: only hashed: the longest call, if each call's list may also be the arguments.
+        stated_error: not hashed: replaces `max_error` and the default for expected floats.
     """
 
     function: str
@@ -68,6 +76,7 @@ class Calls:
     may_wrap: bool = False
     parameters: tuple[str, ...] = ()
     longest_list: Call | None = None
+    stated_error: StatedError | None = None
 
     def __str__(self) -> str:
         """The cases as asserts, for people and for finding an answer's code. They are not what the judge runs."""
@@ -104,6 +113,11 @@ class Calls:
         return "\n".join([OWN_SUITE_START, *map(_hashed_helper, helpers), *setup, *self.asserts(), ""])
 
 
+def stated_error_lines(error: StatedError | None) -> list[str]:
+    """The statement that passes a stated error to a suite's helpers. It has to follow them directly."""
+    return [] if error is None else [f'_helper["STATED_ERROR"] = {error!r}']
+
+
 def _finding(function: str) -> list[str]:
     """The statements of a suite that find the answer's method or function."""
     use_bare_function = f"_function, _is_method = {function}, False"
@@ -134,6 +148,8 @@ def suite_identity(tests: str | None) -> str | None:
     while helper := _HELPER.match(tests, end):
         head.append(_hashed_helper(helper[1]))
         end = helper.end()
+    if stated := _STATED_ERROR.match(tests, end):
+        end = stated.end()
     return "\n".join(head) + tests[end:]
 
 

@@ -27,6 +27,7 @@ _MAX_BYTES = 4 * MAX_OUTPUT_CHARS + 4  # enough bytes of UTF-8 for the part of t
 _MAX_NUMBER_CHARS = 1000  # characters; longer numbers are only compared for equality
 # Precise enough that no difference of two numbers is rounded to 0. No operation raises.
 _EXACT_ARITHMETIC = Context(prec=12_000, Emax=MAX_EMAX, Emin=MIN_EMIN, traps=[])
+_NO_ERROR = (0.0, 0.0)
 
 _EXPONENT = rb"(?:[eE][+-]?[0-9]{1,4})?"
 _NAN = rb"(?i:nan(?:\([a-z0-9_]*\))?|1\.\#(?:ind|[qs]nan)0*)"  # Microsoft's C library prints nan(ind) and 1.#IND
@@ -63,6 +64,7 @@ _COMPLEX = re.compile(
 )
 
 Equal = Callable[[bytes, bytes], bool]
+Error = tuple[float, float]  # absolute and relative
 Failure = tuple[Outcome, str]
 OutputCheck = Callable[[Case, bytes], Failure | None]  # says why an output is wrong; None if it is right
 
@@ -95,12 +97,12 @@ def difference(expected: str, actual: bytes, comparison: OutputComparison) -> st
             return _first_difference("word", expected_bytes.split(), actual.split(), equal)
         case Match.NUMERIC:
             # Each comparison is built on the one before: of one word, of the words of a line, and with complex numbers.
-            equal_numbers = partial(_equal_numbers, equal, Decimal(comparison.tolerance))
+            equal_numbers = partial(_equal_numbers, equal, comparison.allowed_error)
             equal_words = partial(_equal_words, equal_numbers)
             equal_lines = partial(_equal_with_complex, equal_words)
             return _first_difference("line", _lines(expected_bytes), _lines(actual), equal_lines)
         case Match.FLOATS | Match.FRACTIONS:
-            near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
+            near = partial(_equal_floats, equal, comparison.allowed_error)
             if comparison.match is Match.FRACTIONS:
                 near = partial(_equal_unless_integers, near)
             return _first_difference("word", expected_bytes.split(), actual.split(), near)
@@ -150,11 +152,11 @@ def _as_pair(number: re.Match[bytes]) -> bytes:
     return b"%b<%b;%b;%b>" % (bracket, real, imaginary, number["unit"])
 
 
-def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) -> bool:
+def _equal_numbers(equal: Equal, error: Error, want: bytes, got: bytes) -> bool:
     if equal(want, got):
         return True
     if _NUMBER.fullmatch(want) and _NUMBER.fullmatch(got):
-        return _near(want, got, tolerance)
+        return _near(want, got, error)
     expected = _NUMBER_IN_WORD.split(want)  # text, number, text, …
     actual = _NUMBER_IN_WORD.split(got)
     if len(expected) != len(actual) or not all(map(equal, expected[::2], actual[::2])):
@@ -162,22 +164,24 @@ def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) ->
     for number, other, following_text in zip(expected[1::2], actual[1::2], expected[2::2], strict=True):
         # Integers followed by a letter must be equal, because they may be part of a name (``12ab``).
         is_name = following_text[:1].isalpha() and number.isdigit() and other.isdigit()
-        if not _near(number, other, Decimal(0) if is_name else tolerance):
+        if not _near(number, other, _NO_ERROR if is_name else error):
             return False
     return True
 
 
-def _near(expected: bytes, actual: bytes, tolerance: Decimal) -> bool:
-    """Whether two numbers differ by at most `tolerance`, absolute or relative to the expected number."""
+def _near(expected: bytes, actual: bytes, error: Error) -> bool:
+    """Whether two numbers differ by at most the absolute error, or the one relative to the expected number."""
     want = _parse_decimal(expected)
     got = _parse_decimal(actual)
     if want == got or (want.is_nan() and got.is_nan()):
         return True
-    if not tolerance or not (want.is_finite() and got.is_finite()):
+    if error == _NO_ERROR or not (want.is_finite() and got.is_finite()):
         return False
     if max(len(expected), len(actual)) > _MAX_NUMBER_CHARS:
         return False
-    max_difference = _EXACT_ARITHMETIC.multiply(tolerance, max(Decimal(1), want.copy_abs()))
+
+    absolute, relative = (Decimal(f"{bound:.15g}") for bound in error)  # as written: the float 0.3 is a little less
+    max_difference = max(absolute, _EXACT_ARITHMETIC.multiply(relative, want.copy_abs()))
     return _EXACT_ARITHMETIC.subtract(want, got).copy_abs() <= max_difference
 
 
@@ -189,14 +193,19 @@ def _parse_decimal(number: bytes) -> Decimal:
     return Decimal("-inf" if number.startswith(b"-") else "inf")
 
 
-def _equal_floats(equal: Equal, absolute: float, relative: float, expected: bytes, actual: bytes) -> bool:
+def _equal_floats(equal: Equal, error: Error, expected: bytes, actual: bytes) -> bool:
     """Whether two words are equal, or are floating-point numbers within one of the tolerances."""
     if not (_FLOAT.fullmatch(expected) and _FLOAT.fullmatch(actual)):
         return equal(expected, actual)
     want = float(expected)
     if math.isinf(want):  # too large for a float
         return equal(expected, actual)
-    return abs(want - float(actual)) <= max(absolute, relative * abs(want))
+
+    absolute, relative = error
+    if abs(want - float(actual)) <= max(absolute, relative * abs(want)):
+        return True
+    # As binary floats, 0.31 and 0.30 differ by a little more than 0.01.
+    return all(map(_NUMBER.fullmatch, (expected, actual))) and _near(expected, actual, error)
 
 
 def _equal_unless_integers(near: Equal, expected: bytes, actual: bytes) -> bool:
@@ -210,7 +219,7 @@ def _equal_decimals(equal: Equal, expected: bytes, actual: bytes) -> bool:
     if equal(expected, actual):
         return True
     are_numbers = all(map(_NUMBER.fullmatch, [*expected.split(), *actual.split()]))
-    return are_numbers and _equal_words(partial(_near, tolerance=Decimal(0)), expected, actual)
+    return are_numbers and _equal_words(partial(_near, error=_NO_ERROR), expected, actual)
 
 
 def _lines(text: bytes) -> list[bytes]:

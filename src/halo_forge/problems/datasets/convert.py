@@ -142,6 +142,8 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
         judging_keys = _judging_keys(row, shape, tests, explicit | language, statement, defaults)
         prompt = _full_prompt(statement, row, shape, tests, judging_keys, is_ready="prompt" in keys)
         problem = jsonl.to_problem(Record(record.number, keys | {"prompt": prompt} | judging_keys, record.unit), source)
+        if stated.keys().isdisjoint(("comparison", "tolerance")):
+            problem = replace(problem, comparison=judging.with_stated_error(problem.comparison, statement))
         return replace(
             problem,
             calls=tests.calls or problem.calls,

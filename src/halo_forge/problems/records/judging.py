@@ -19,7 +19,7 @@ from halo_forge.problems.records import tolerance
 from halo_forge.problems.records.code_prompts import parse_python
 from halo_forge.problems.records.fields import defines_check
 from halo_forge.problems.records.unpack import Unreadable, as_json, as_python, parse_literal
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, OutputComparison
 from halo_forge.types.calls import Call, Calls
 from halo_forge.verifiers.inside.names import free_names
 from halo_forge.verifiers.python.harness import star_imports, suite_of
@@ -104,6 +104,12 @@ def keys_for_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObj
     return keys | {"comparison": comparison, "case_sensitive": not any_case}
 
 
+def with_stated_error(comparison: OutputComparison, question: str) -> OutputComparison:
+    """A comparison from `keys_for_program`, with only the kind of error that the statement allows."""
+    stated = tolerance.stated_error(question, comparison.tolerance) if comparison.tolerance else None
+    return comparison if stated in (None, comparison.allowed_error) else replace(comparison, stated_error=stated)
+
+
 def _as_text(value: Any) -> str:
     """A test's input or output as one string. The data set may give it as a list of lines."""
     if isinstance(value, list | tuple):
@@ -152,12 +158,14 @@ def calls_of(
 
     # A function that returns nothing, but has expected results, changes its first argument.
     is_in_place = re.search(r"-> *None\b", returns) and parameters and any(result is not None for result in results)
+    max_error = tolerance.for_expected(results, question, is_leetcode=_is_leetcode(origin))
     return Calls(
         function,
         tuple(Call(spell(arguments), spell(expected)) for arguments, expected in pairs),
         nodes=nodes if any(nodes) else (),
         is_in_place=bool(is_in_place),
-        max_error=tolerance.for_expected(results, question, is_leetcode=_is_leetcode(origin)),
+        max_error=max_error,
+        stated_error=tolerance.stated_for_expected(results, question, max_error),
     )
 
 

@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from halo_forge._util import python_syntax
+from halo_forge.types.calls import StatedError, stated_error_lines
 from halo_forge.verifiers.python.harness import build_suite
 
 _LEETCODE_DIGITS = 5  # LeetCode rounds its published results to this many decimal places
@@ -38,6 +39,16 @@ _TOLERANCE_PHRASES = tuple(  # "1e-6 absolute error", "answers within 10^-5", "c
     )
 )
 
+_ABSOLUTE = re.compile(r"\babs(?:olute)?\b", re.IGNORECASE)
+_RELATIVE_ERROR = re.compile(
+    r"\brelative\W+(?:\w+\W+absolute\W+)?(?:error|precision|accuracy|tolerance|difference)", re.IGNORECASE
+)
+_MAY_BE_RELATIVE = re.compile(r"\brel(?:ative)?\b|[0-9]\W{0,3}(?:%|per ?cent)", re.IGNORECASE)
+_BOTH_AS_FORMULA = re.compile(r"max\W{0,12}(?:left\W{0,3})?1\b|\|\s*,\s*1\b")  # |a - b| / max(1, |b|)
+_NAMES_NO_KIND = re.compile(r"error|precision|accuracy|tolerance", re.IGNORECASE)  # unlike "within" or "differs by"
+_ROUNDING = 1e-5  # expected numbers often have only five decimals, or six significant digits
+_ARITHMETIC = 1e-12  # the relative error that computing with doubles may cause
+
 
 class Tolerance(NamedTuple):
     """An allowed error of `factor` times 10 to the power of minus `digits`."""
@@ -54,10 +65,35 @@ DEFAULT = Tolerance(6)  # the default, unless the statement allows a larger erro
 
 def from_statement(question: str) -> Tolerance:
     """The strictest tolerance that a problem statement mentions, but never stricter than the default of 1e-6."""
-    text = unicodedata.normalize("NFKC", question)  # superscripts become plain digits
-    matches = (match for phrase in _TOLERANCE_PHRASES for match in phrase.finditer(text))
-    smallest = min(map(_parse_tolerance, matches), key=float, default=DEFAULT)
+    smallest = min(map(_parse_tolerance, _phrases(question)), key=float, default=DEFAULT)
     return max(DEFAULT, smallest, key=float)
+
+
+def stated_error(question: str, allowed: float | None) -> StatedError | None:
+    """The bounds for the kind of error that a statement names; ``None`` if it names none.
+
+    `allowed` is the size of the error, or ``None`` for the default. In doubt, the error may be of both kinds.
+    """
+    if not (phrases := _phrases(question)):
+        return None
+
+    size = float(DEFAULT) if allowed is None else allowed
+    has_formula = _BOTH_AS_FORMULA.search(question) is not None
+    if _RELATIVE_ERROR.search(question) and not (has_formula or _ABSOLUTE.search(question)):
+        return min(size, _ROUNDING), size
+    if has_formula or _MAY_BE_RELATIVE.search(question):
+        return (size, size) if has_formula or _RELATIVE_ERROR.search(question) else None
+
+    # Elsewhere in the statement, "absolute" may belong to the task.
+    if any(_ABSOLUTE.search(phrase.string[max(phrase.start() - 20, 0) : phrase.end() + 20]) for phrase in phrases):
+        return size, _ARITHMETIC
+    is_distance = not any(_NAMES_NO_KIND.search(phrase[0]) for phrase in phrases)
+    return (size, _ROUNDING) if is_distance and size > _ROUNDING else None
+
+
+def _phrases(question: str) -> list[re.Match[str]]:
+    text = unicodedata.normalize("NFKC", question)  # superscripts become plain digits
+    return [match for phrase in _TOLERANCE_PHRASES for match in phrase.finditer(text)]
 
 
 def _parse_tolerance(number: re.Match[str]) -> Tolerance:
@@ -79,6 +115,11 @@ def for_expected(results: Any, question: str, *, is_leetcode: bool) -> float | N
     return None if allowed == DEFAULT else float(allowed)
 
 
+def stated_for_expected(results: Any, question: str, allowed: float | None) -> StatedError | None:
+    """The `stated_error` for the expected `results` of calls, if they have floats."""
+    return stated_error(question, allowed) if _floats(results) else None
+
+
 def _floats(value: Any) -> list[float]:
     if isinstance(value, list | tuple | dict):
         return [number for item in (value.values() if isinstance(value, dict) else value) for number in _floats(item)]
@@ -95,7 +136,8 @@ def tolerant_asserts(lines: list[str], question: str, *, is_leetcode: bool) -> l
         return lines
     rewritten = {at: f"assert _near({call}, {literal}, {tolerance!r})" for at, (call, literal, _) in equalities.items()}
     asserts = (rewritten.get(number, line) for number, line in enumerate(lines))
-    return [build_suite("tolerance", ['_near = _helper["near"]'], asserts).removesuffix("\n")]
+    setup = [*stated_error_lines(stated_error(question, tolerance)), '_near = _helper["near"]']
+    return [build_suite("tolerance", setup, asserts).removesuffix("\n")]
 
 
 def _split_equality(statement: str) -> tuple[str, str, Any] | None:

@@ -34,6 +34,7 @@ from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.store.record import ProblemsRecord, RunRecord
 from halo_forge.store.resume import peek
 from halo_forge.types import Language, Problem, TestStyle
+from halo_forge.types.problem import OtherReading
 
 _JUDGE_OF_1_5 = 15
 _JUDGE_OF_1_6 = 18
@@ -80,6 +81,7 @@ def _match_corrected_rows(files: RunFiles, problems: ProblemSet, stored: RunReco
         called = set()
 
     corrected += tuple(problem for problem in same if _was_stricter(problem, before.judged.get(problem.id)))
+    corrected += tuple(problem for problem in same if _allowed_both_errors(problem, before.judged.get(problem.id)))
     corrected += _with_changed_readings(files, [p for p in same if p.id not in judged and p not in corrected], before)
     if not (corrected or judged or called):
         return None
@@ -130,6 +132,21 @@ def _was_stricter(problem: Problem, digest: str | None) -> bool:
     if all(reading.needs_reference for reading in apps_readings(problem)):
         return False
     return digest == verdict_digest(with_apps_readings(problem, needs_reference=True))
+
+
+def _allowed_both_errors(problem: Problem, digest: str | None) -> bool:
+    """Whether the verdicts are from a version up to 1.8, in which each stated error was both absolute and relative."""
+
+    def as_before[Reading: (Problem, OtherReading)](reading: Reading) -> Reading:
+        return replace(reading, comparison=replace(reading.comparison, stated_error=None))
+
+    others = tuple(
+        replace(as_before(other), calls=other.calls and replace(other.calls, stated_error=None))
+        for other in problem.other_readings
+    )
+    if problem.comparison.stated_error is None and others == problem.other_readings:
+        return False
+    return digest == verdict_digest(as_before(problem).with_readings(others))
 
 
 def _may_predate_told_names(files: RunFiles, stored: RunRecord) -> bool:

@@ -12,7 +12,7 @@ from functools import cache
 from importlib import resources
 
 from halo_forge.types import Problem
-from halo_forge.types.calls import OWN_SUITE_START, Calls, with_called_function
+from halo_forge.types.calls import OWN_SUITE_START, Calls, stated_error_lines, with_called_function
 
 
 def with_harness(problem: Problem) -> Problem:
@@ -28,7 +28,8 @@ def calling(function: str, problem: Problem) -> Problem:
 
 def suite_of(calls: Calls) -> str:
     helper, *extra_helpers = calls.helpers
-    return build_suite(helper, calls.setup(), calls.asserts(), *extra_helpers)
+    setup = [*stated_error_lines(calls.stated_error), *calls.setup()]
+    return build_suite(helper, setup, calls.asserts(), *extra_helpers)
 
 
 def build_suite(helper: str, setup: Iterable[str], asserts: Iterable[str], *extra_helpers: str) -> str:

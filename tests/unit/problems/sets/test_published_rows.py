@@ -12,8 +12,10 @@ import pytest
 
 from halo_forge import Judge
 from halo_forge.problems import load_problems
-from halo_forge.problems.records.tolerance import from_statement
+from halo_forge.problems.ground_truth import ground_truth_of
+from halo_forge.problems.records.tolerance import from_statement, stated_error
 from halo_forge.problems.rows import read_row
+from halo_forge.types import Limits
 
 J = json.dumps
 WITHIN = "Divide by 3. Answers within 10-4 of the actual answer will be accepted."
@@ -154,3 +156,62 @@ def test_a_row_of_the_hubs_format_may_have_the_task_under_text(tmp_path: Path) -
 
 def test_a_suite_with_a_helper_after_its_first_line_has_the_released_hash() -> None:
     assert read_row(LEETCODE).hash == "d6047cefceb02f1f"
+
+
+@pytest.mark.parametrize(
+    ("statement", "bounds"),
+    [
+        ("The absolute error must be at most 0.01.", (0.01, 1e-12)),
+        ("Print it with 1e-2 absolute precision.", (0.01, 1e-12)),
+        ("The relative error must be at most 0.01.", (1e-5, 0.01)),
+        ("The absolute or relative error must be at most 0.01.", (0.01, 0.01)),
+        ("The absolute error must be at most 0.01. So may the relative error.", (0.01, 0.01)),
+        (r"The relative error is fine if $\frac{|a - b|}{\max{(1, |b|)}} \le 10^{-2}$.", (0.01, 0.01)),
+        ("Answers within 0.01 of the actual answer are accepted.", (0.01, 1e-5)),
+        ("Answers within 0.01% of the actual answer are accepted.", None),
+        ("The error must be at most 0.01 (absolute or relative).", None),
+        ("Print the mean of the absolute values of all numbers, with an error of at most 0.01.", None),
+        ("Print the absolute error of the measurement.", None),
+    ],
+)
+def test_the_kind_of_error_that_a_statement_allows(statement: str, bounds: tuple[float, float] | None) -> None:
+    assert stated_error(statement, 0.01) == bounds
+
+
+def rows_that_expect(question: str, number: float) -> dict[str, dict[str, Any]]:
+    return {
+        "print({})": {"question": question, "input_output": {"inputs": ["1"], "outputs": [str(number)]}},
+        "def third(n): return {}": calls(question, number),
+        "def third(x): return {}": {"question": question, "test_cases": [f"assert third(1) == {number}"]},
+    }
+
+
+@pytest.mark.parametrize(
+    ("kind", "expected", "right", "wrong"),
+    [("absolute", 785398.5, 785398.505, 785398.6), ("relative", 0.02, 0.0201, 0.025), ("relative", 200.0, 201, 203)],
+)
+def test_only_the_stated_kind_of_error_is_allowed_also_after_an_export(
+    judge: Judge, kind: str, expected: float, right: float, wrong: float
+) -> None:
+    for code, row in rows_that_expect(f"The {kind} error must be at most 0.01.", expected).items():
+        exported = {"ground_truth": ground_truth_of(read_row(row), Limits())}
+        verdicts = judge.batch([code.format(right), code.format(wrong)] * 2, [row, row, exported, exported])
+        assert [verdict.score for verdict in verdicts] == [1, 0, 1, 0], code
+
+
+def test_the_kind_of_error_changes_no_hash() -> None:
+    rows = rows_that_expect("The absolute error must be at most 0.01.", 0.5).values()
+    assert [read_row(row).hash for row in rows] == ["8c163170d8bbdf7a", "b2a2d9226ee0ca28", "15d8cdbe6c464f63"]
+
+
+def test_a_rows_own_tolerance_overrides_the_stated_kind() -> None:
+    row = rows_that_expect("The absolute error must be at most 0.01.", 0.5)["print({})"]
+    assert read_row(row | {"tolerance": 0.1}).comparison.allowed_error == (0.1, 0.1)
+
+
+@pytest.mark.parametrize("comparison", ["floats", "numeric"])
+def test_an_error_of_exactly_the_tolerance_is_allowed(judge: Judge, comparison: str) -> None:
+    program = {"language": "python", "expected_output": "0.30", "comparison": comparison, "tolerance": 0.01}
+    call = {"entry_point": "f", "cases": [{"args": [], "expected": 0.3, "tolerance": 0.01}]}
+    answers = ["print(0.31)", "print(0.3101)", "def f(): return 0.31", "def f(): return 0.3101"]
+    assert [verdict.score for verdict in judge.batch(answers, [program, program, call, call])] == [1, 0, 1, 0]

@@ -16,6 +16,8 @@ TYPE_CHECKING = False  # importing typing takes longer than all that is done her
 if TYPE_CHECKING:
     from typing import Any
 
+STATED_ERROR: tuple[float, float] | None = None  # absolute and relative; a suite may set it
+_EDGE = 1 + 1e-9  # as binary floats, 0.31 and 0.30 differ by a little more than 0.01
 
 sys.set_int_max_str_digits(0)  # of this process, which executes this suite alone
 
@@ -119,8 +121,12 @@ def same(got: Any, wanted: Any, tolerance: float | None = None) -> bool:
         are_same = (key in named and same(named[key], wanted[key], tolerance) for key in wanted)
         return len(got) == len(wanted) and all(are_same)
     if tolerance is not None and all(isinstance(one, (int, float)) and abs(one) < 1e308 for one in (got, wanted)):
-        return bool(abs(got - wanted) <= (0 if isinstance(wanted, bool) else tolerance))
+        return bool(abs(got - wanted) <= (0 if isinstance(wanted, bool) else tolerance * _EDGE))
     if isinstance(wanted, float) and isinstance(got, (int, float)) and abs(got) < 1e308:
+        if STATED_ERROR is not None:
+            absolute, relative = STATED_ERROR
+            is_count = wanted.is_integer() and relative < absolute
+            return math.isclose(got, wanted, rel_tol=1e-12 if is_count else relative, abs_tol=absolute * _EDGE)
         # A large float that is whole stands for a count, whose neighbours are wrong.
         return math.isclose(got, wanted, rel_tol=1e-12 if wanted.is_integer() else 1e-6, abs_tol=1e-6)
     return bool(got == wanted) or (wanted != wanted and isinstance(got, float) and math.isnan(got))

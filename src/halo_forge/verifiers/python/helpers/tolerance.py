@@ -12,12 +12,19 @@ TYPE_CHECKING = False  # importing typing takes longer than all that is done her
 if TYPE_CHECKING:
     from typing import Any
 
+STATED_ERROR: tuple[float, float] | None = None  # absolute and relative; a suite may set it
+_EDGE = 1 + 1e-9  # as binary floats, 0.31 and 0.30 differ by a little more than 0.01
+
 
 def is_within(got: Any, wanted: Any, tolerance: float) -> bool:
-    """Whether both are numbers that are close. The error is relative too, unless the expected number is whole."""
+    """Whether both are numbers that are close. By default, the error is relative too, unless `wanted` is whole."""
     if not all(isinstance(one, (int, float)) and abs(one) < 1e308 for one in (got, wanted)):
         return False
-    return math.isclose(got, wanted, rel_tol=tolerance if wanted % 1 else 0.0, abs_tol=tolerance)
+    if STATED_ERROR is not None and isinstance(wanted, float):
+        absolute, relative = STATED_ERROR
+        is_count = wanted.is_integer() and relative < absolute  # its neighbours are wrong, unless the error is relative
+        return math.isclose(got, wanted, rel_tol=1e-12 if is_count else relative, abs_tol=absolute * _EDGE)
+    return math.isclose(got, wanted, rel_tol=tolerance if wanted % 1 else 0.0, abs_tol=tolerance * _EDGE)
 
 
 def near(got: Any, wanted: Any, tolerance: float) -> bool:
