@@ -52,6 +52,51 @@ def test_a_statement_that_may_be_needed_stays(code: str) -> None:
     assert without_examples(PROBLEM, code) == code
 
 
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("", "import pytest\n@pytest.mark.parametrize('n', [1])\ndef test_f(n):\n    assert f(n) == n\n"),
+        ("import pytest\n", "def test_f():\n    assert f(1) == 1\n"),
+        ("import pytest\n", "@pytest.fixture\ndef one():\n    return 1\nclass TestF:\n    x = pytest.approx(1)\n"),
+        ("import pytest\n", "CASES = [pytest.param(1)]\nif __name__ == '__main__':\n    pytest.main()\n"),
+        ("", "from my_module import f\ndef test_f():\n    assert f(1) == 1\n"),
+        ("", "from .main import f\n"),
+        ("", "import my_module\nassert my_module.f(1) == 1\n"),
+        ("import pandas as pd\n", "data = pd.Series([1])\nprint(f(data))\n"),
+        ("from matplotlib import pyplot as plt\n", "plt.plot([f(1)])\nplt.show()\n"),
+        ("from hypothesis import given, strategies\n", "@given(strategies.integers())\ndef test_f(n):\n    f(n)\n"),
+    ],
+)
+def test_own_tests_go_with_the_imports_that_only_they_need(before: str, after: str) -> None:
+    blank_before, blank_after = ("\n" * text.count("\n") for text in (before, after))
+    assert without_examples(PROBLEM, before + FUNCTION + after) == blank_before + FUNCTION + blank_after
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "import pandas\n" + FUNCTION,
+        "import pandas\ndef f(n):\n    return f'{pandas.NA}'\ndef test_f():\n    assert f(1) == pandas.NA\n",
+        "import sympy\ndef f(n):\n    return test_prime(n)\ndef test_prime(n):\n    return sympy.isprime(n)\n",
+        "import sympy\ndef f(n):\n    return TABLE[n]\nTABLE = sympy.sieve\n",
+        "import sympy\n" + WITH_TABLE + "table[1] = sympy.pi\n",
+        "import sympy\n" + WITH_TABLE + "@register\ndef test_pi():\n    return sympy.pi\n",
+        "from sympy import f\ndef test_f():\n    assert f(1) == 1\n",
+        "import sympy\ndef f(n):\n    return eval(n)\ndef test_f():\n    assert f(1) == sympy.pi\n",
+        "import pytest; one = 1\n" + FUNCTION,
+    ],
+)
+def test_an_import_stays_unless_only_own_tests_use_it(code: str) -> None:
+    assert without_examples(PROBLEM, code) == code
+
+
+def test_pytest_goes_also_if_the_problem_uses_it_and_the_answer_is_a_body() -> None:
+    tests = "import pytest\ndef test_f():\n    assert f(1) == pytest.approx(1)"
+    problem = Problem("p", "def f(n):\n", Language.PYTHON, tests=tests, prompt_is_code=True)
+    code = "    return n\nimport pytest\ndef test_f():\n    assert f(1) == pytest.approx(1)\n"
+    assert without_examples(problem, code) == "    return n\n\n\n\n"
+
+
 def test_tests_that_run_the_script_get_all_of_it() -> None:
     problem = Problem("p", "", Language.PYTHON, tests="assert f(1) and run('solution.py')")
     assert without_examples(problem, f"{FUNCTION}print(f(1))").endswith("print(f(1))")

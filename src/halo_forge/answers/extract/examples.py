@@ -12,7 +12,8 @@ import re
 from halo_forge.answers.extract.choice import MAX_TEST_CHARS
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.completions import top_level_statements
-from halo_forge.types import Language, Problem
+from halo_forge.answers.extract.own_tests import imports_packages, without_own_tests
+from halo_forge.types import Language, Problem, SampleForm
 
 _MAX_CHARACTERS = 100_000  # a longer answer is judged unchanged
 _STATEMENT = re.compile(r"^(?!(?:def|class|import|from|if __name__)\b)[A-Za-z_>]", re.M)
@@ -29,8 +30,8 @@ _OWNER = re.compile(r"(?<![\w.])(\w++)[.\[]")  # "table" in table[0] and in tabl
 
 
 def without_examples(problem: Problem, code: str) -> str:
-    """The code with blank lines in place of its examples, so that line numbers stay the same."""
-    if len(code) > _MAX_CHARACTERS or not _STATEMENT.search(code):
+    """The code with blank lines in place of its examples and `own_tests`, so that line numbers stay the same."""
+    if len(code) > _MAX_CHARACTERS or not (_STATEMENT.search(code) or imports_packages(code)):
         return code
     tests = Code(str(problem.tests)[:MAX_TEST_CHARS], Language.PYTHON)
     if _RUNS_SCRIPT.search(tests.text):
@@ -43,7 +44,14 @@ def without_examples(problem: Problem, code: str) -> str:
     examples = {part for part in _find_examples(statements, problem, tests) if part.text not in prompt}
     texts = ("\n" * part.text.count("\n") if part in examples else part.text for part in statements)
     unread = program[sum(len(part.text) for part in statements) :]
-    return ("".join(texts) + unread).removeprefix(prompt)
+    program = "".join(texts) + unread
+
+    if imports_packages(code):
+        given = (problem.entry_point, problem.preamble, problem.suffix, problem.given_code(SampleForm.SOLUTION))
+        wanted = _names_wanted_by(tests).union(*(re.findall(r"\w+", text or "") for text in given))
+        shorter = without_own_tests(program, wanted, {word for part in examples for word in part.words})
+        program = shorter if shorter.startswith(prompt) else program
+    return program.removeprefix(prompt)
 
 
 def _find_examples(statements: list[Code], problem: Problem, tests: Code) -> set[Code]:
