@@ -13,6 +13,7 @@ import pytest
 from halo_forge.errors import JudgedDifferently
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
+from halo_forge.problems.rows import read_row
 from halo_forge.runs.resuming import identity
 from halo_forge.runs.resuming.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.resuming.identity import problem_hashes, prompt_hash, stored_settings
@@ -176,6 +177,15 @@ def test_a_problem_may_change_as_long_as_nothing_stored_depends_on_it(stored_for
         "prompt or sampling of 1 problem, such as 'a'"
     )
     assert resumed(problem_set(new_tests, new_b))[0].identity == identity_of(problem_set(new_tests, new_b))
+
+
+def test_a_run_that_allowed_both_kinds_of_error_is_judged_again() -> None:
+    cases = {"inputs": ["1"], "outputs": ["0.5"]}
+    now = replace(read_row({"question": "The absolute error must be at most 0.01.", "input_output": cases}), id="a")
+    store_run(identity_of(problem_set(replace(now, comparison=replace(now.comparison, stated_error=None)))))
+
+    store, _ = resumed(problem_set(now))
+    assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
 
 
 def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id() -> None:
