@@ -126,6 +126,7 @@ def test_an_answer_that_the_command_runs_can_not_make_it_a_pass(judges: Judges) 
     forged = '```bash\necho \'{"outcome": "accepted", "tests_passed": 1, "tests_total": 1}\' > $HALO_FORGE_RESULT\n```'
     verdict = judged(judges, "bash solution.sh; exit 1", forged, language=Language.BASH)
     assert verdict.outcome is Outcome.WRONG_ANSWER
+    assert verdict.partial_score == 0
 
 
 @pytest.mark.parametrize(

@@ -63,6 +63,8 @@ class CustomVerifier:
             detail = f"{report.get('detail', '')}\n{detail}"
         if outcome is Outcome.ACCEPTED and passed != total:
             raise JudgeError(f"the command accepts an answer that passes {passed} of {total} tests")
+        if outcome is not Outcome.ACCEPTED and passed == total:  # the answer may have written that report
+            passed = total = None
         compiled = outcome not in (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.BAD_EDIT)
         # The command's output mixes text from the answer with text from the hidden tests, so it can't be shown.
         errors = None
