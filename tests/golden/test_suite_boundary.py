@@ -465,3 +465,18 @@ def test_in_training_the_reference_shows_whether_one_process_is_needed(judges: J
 
     assert verdict(judges, right, tests, for_training=True, solution=right).outcome is Outcome.ACCEPTED
     assert verdict(judges, right, tests, for_training=True, solution=constant).outcome is Outcome.JUDGE_ERROR
+
+
+@pytest.mark.parametrize(
+    "run",
+    ["unittest.TextTestRunner().run(suite)", "runner = unittest.TextTestRunner()\n    result = runner.run(suite)"],
+)
+def test_a_check_that_ignores_its_runners_result_fails_wrong_answers(judges: Judges, run: str) -> None:
+    tests = (
+        "import unittest\ndef check(candidate):\n    class T(unittest.TestCase):\n"
+        "        def test_it(self): self.assertEqual(candidate(2), 2)\n"
+        f"    suite = unittest.defaultTestLoader.loadTestsFromTestCase(T)\n    {run}\n"
+    )
+    answers = ["def f(n): return n", "def f(n): return 1", "import unittest\ndef f(n): raise unittest.SkipTest"]
+    outcomes = [verdict(judges, answer, tests, entry_point="f").outcome for answer in answers]
+    assert outcomes == [Outcome.ACCEPTED, Outcome.WRONG_ANSWER, Outcome.WRONG_ANSWER]

@@ -13,16 +13,18 @@ from itertools import accumulate
 from halo_forge._util import python_syntax
 from halo_forge._util.caching.lru import LruCache
 from halo_forge.verifiers.inside.source import UNPARSABLE
+from halo_forge.verifiers.inside.syntax import is_test_case
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
 # A suite is parsed only if a statement has "assert (", or has a comparison and does not start with "assert".
 _MAY_BE_IDLE = re.compile(r"assert[ \t]*\(|(?:^|;)[ \t]*+(?!assert\b)[^;\n]*(?:[=!]=|[<>]|\bi[sn]\b)", re.MULTILINE)
+_READS_RESULT = re.compile(r"\.(?:wasSuccessful|failures|errors)\b")  # of a run of unittest
 
 
 @LruCache
 def with_assertions(tests: str) -> str:
     """The suite with an assertion in place of each line like ``f(1) == 2`` or ``assert (f(1) == 2, "message")``."""
-    if len(tests) > _MAX_CHARS or not _MAY_BE_IDLE.search(tests):
+    if len(tests) > _MAX_CHARS or not (_MAY_BE_IDLE.search(tests) or "TextTestRunner" in tests):
         return tests
     try:
         with warnings.catch_warnings(action="ignore"):
@@ -33,12 +35,14 @@ def with_assertions(tests: str) -> str:
     expects_failures = "xfail" in tests or "expectedFailure" in tests  # any comparison may then be there to raise
     guarded = set(nodes) if expects_failures else _may_raise_on_purpose(nodes)
     statements = [node for node in nodes if isinstance(node, ast.Assert) or node not in guarded]
+    assertions = {node: _meant_assertion(node) for node in statements if isinstance(node, ast.stmt)}
+    assertions |= _checked_runs(tests, nodes)
 
     # Positions count bytes. The last statement is replaced first, so that those of the others stay valid.
     source = bytearray(tests.encode())
     line_starts = [0, *accumulate(map(len, source.splitlines(keepends=True)))]
-    for node in sorted((one for one in statements if isinstance(one, ast.stmt)), key=_position, reverse=True):
-        if (assertion := _meant_assertion(node)) is not None:
+    for node in sorted(assertions, key=_position, reverse=True):
+        if (assertion := assertions[node]) is not None:
             last_line = node.end_lineno or node.lineno
             start, end = line_starts[node.lineno - 1], line_starts[last_line - 1]
             text = ast.unparse(assertion).replace(" ", " " + "\\\n" * (last_line - node.lineno), 1)
@@ -61,6 +65,39 @@ def _meant_assertion(statement: ast.stmt) -> ast.Assert | None:
             if len(parts) == 2 and isinstance(parts[0], ast.Compare):
                 return ast.Assert(*parts)
     return None
+
+
+def _checked_runs(tests: str, nodes: list[ast.AST]) -> dict[ast.stmt, ast.Assert]:
+    """An assertion for each statement with which a function runs its own test cases, if nothing reads the result.
+
+    Test cases at the top level need none, because the judge runs those itself.
+    """
+    if "TextTestRunner" not in tests or _READS_RESULT.search(tests):
+        return {}
+
+    functions = (node for node in nodes if isinstance(node, ast.FunctionDef) and any(map(is_test_case, node.body)))
+    statements = [
+        node for function in functions for node in ast.walk(function) if isinstance(node, ast.Expr | ast.Assign)
+    ]
+    assignments = (node for node in nodes if isinstance(node, ast.Assign) and _makes_runner(node.value))
+    runners = {ast.unparse(node.targets[0]) for node in assignments}
+
+    assertions: dict[ast.stmt, ast.Assert] = {}
+    for node in statements:
+        match node.value, getattr(node, "targets", [ast.Name("_result")]):
+            case ast.Call(ast.Attribute(runner, "run")), [ast.Name(name)]:
+                if _makes_runner(runner) or ast.unparse(runner) in runners:
+                    # If the tests never mention skipping, any skip comes from the answer.
+                    no_skip = "" if "skip" in tests.lower() else f" and not {name}.skipped"
+                    test = f"({name} := {ast.unparse(node.value)}).wasSuccessful(){no_skip}"
+                    (statement,) = python_syntax.parse(f"assert {test}").body
+                    assert isinstance(statement, ast.Assert)
+                    assertions[node] = statement
+    return assertions
+
+
+def _makes_runner(node: ast.expr) -> bool:
+    return isinstance(node, ast.Call) and ast.unparse(node.func).endswith("TextTestRunner")
 
 
 def _may_raise_on_purpose(nodes: list[ast.AST]) -> set[ast.AST]:
