@@ -217,7 +217,7 @@ def problem_of_fields(fields: ProblemRecord, record: Record, source: Source) -> 
         id=positional_id(record) if fields.id is None else fields.id,
         prompt=fields.prompt,
         language=language,
-        category=fields.category,
+        category=fields.category or nested_category(record.data),
         difficulty=fields.difficulty,
         cases=tuple(cases),
         comparison=_comparison(fields),
@@ -246,6 +246,14 @@ def problem_of_fields(fields: ProblemRecord, record: Record, source: Source) -> 
     if fields.repo_function is not None:
         return with_masked_function(problem, fields.repo_function, load_tree(fields.repo_function.tree, source))
     return problem if fields.project is None else read_project(problem, fields.project, source)
+
+
+def nested_category(row: JSONObject) -> str | None:
+    """The category under ``metadata``, where some sets have it."""
+    match row:
+        case {"metadata": {"category": str(category)}} if category.strip() and category.isprintable():
+            return category
+    return None
 
 
 def _language(fields: ProblemRecord, record: Record) -> Language | None:
@@ -415,6 +423,7 @@ FORMAT = Format(
     to_problem=to_problem,
     tests=frozenset(TEST_KEYS),
     other_names=OTHER_NAMES,
+    read_keys=lambda row: {"metadata"} if nested_category(row) and len(row["metadata"]) == 1 else set(),
     renamed=_key_aliases,
     id_of=_id_of,
 )

@@ -353,3 +353,10 @@ class TestFaults:
 
     def test_a_long_value_is_not_repeated_in_full(self, tmp_path: Path) -> None:
         assert len(fault(write(tmp_path / "p.jsonl", {"prompt": "p", "language": "x" * 100_000}))) < 400
+
+
+@pytest.mark.parametrize("tests", [{"expected_output": "1"}, {"test_cases": ["assert f() == 1"]}])
+def test_the_category_may_be_under_metadata(tmp_path: Path, tests: dict[str, Any]) -> None:
+    assert load_one(tmp_path, metadata={"category": "loops"}, **tests).category == "loops"
+    assert load_one(tmp_path, metadata={"category": "loops"}, category="own", **tests).category == "own"
+    assert load_one(tmp_path, metadata={"category": ["loops"]}, **tests).category is None

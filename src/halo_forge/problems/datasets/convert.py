@@ -114,6 +114,8 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
         return Problem(keys["id"], "", Language.PYTHON, fault=fault)
     if isinstance(difficulty := first_value(row, shape.difficulty), str | int) and str(difficulty).isprintable():
         keys["difficulty"] = keys["category"] = str(difficulty)
+    if shape is DEFAULT_SHAPE and (category := jsonl.nested_category(row)) is not None:
+        keys["category"] = category
     keys |= {key: row[key] for key in ("category", "concept") if isinstance(row.get(key), str) and row[key].strip()}
     if row.get("cases") is not None:  # the row is in our own format, and only its cases need converting
         keys |= {key: value for key in _SAMPLING_KEYS if (value := value_at(row, key)) is not None}
