@@ -59,7 +59,7 @@ from halo_forge.verifiers.loading import require_loadable
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.shortcuts import repeated_errors
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
-from halo_forge.verifiers.static_memory import with_room_for_globals
+from halo_forge.verifiers.static_memory import run_with_room, with_room_for_globals
 from halo_forge.verifiers.toolchain import (
     CompiledLanguage,
     PrecompileSpec,
@@ -400,7 +400,7 @@ class CompiledVerifier:
 
         def run(stdin: str) -> Execution:
             command = run_command(toolchain, names, files, stdin, limits)
-            execution = self.context.run(command)
+            execution = run_with_room(self.context.run, command, program.source)
             if execution.exit_code != 0:
                 require_loadable(self.context, command, execution.stderr.decode(errors="replace"))
             return execution
