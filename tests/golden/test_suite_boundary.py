@@ -456,3 +456,27 @@ def test_in_one_process_tests_decide_only_once_they_use_the_solution(
     judges: Judges, tests: str, outcome: Outcome
 ) -> None:
     assert verdict(judges, NOTHING, tests, entry_point="f", in_process=True).outcome is outcome
+
+
+def test_in_training_the_reference_shows_whether_one_process_is_needed(judges: Judges) -> None:
+    tests = "box = Box()\nbox.items.append(7)\nassert box.size() == 1"
+    right = "class Box:\n    def __init__(self): self.items = []\n    def size(self): return len(self.items)\n"
+    constant = right.replace("len(self.items)", "1")  # it passes in two processes too
+
+    assert verdict(judges, right, tests, for_training=True, solution=right).outcome is Outcome.ACCEPTED
+    assert verdict(judges, right, tests, for_training=True, solution=constant).outcome is Outcome.JUDGE_ERROR
+
+
+@pytest.mark.parametrize(
+    "run",
+    ["unittest.TextTestRunner().run(suite)", "runner = unittest.TextTestRunner()\n    result = runner.run(suite)"],
+)
+def test_a_check_that_ignores_its_runners_result_fails_wrong_answers(judges: Judges, run: str) -> None:
+    tests = (
+        "import unittest\ndef check(candidate):\n    class T(unittest.TestCase):\n"
+        "        def test_it(self): self.assertEqual(candidate(2), 2)\n"
+        f"    suite = unittest.defaultTestLoader.loadTestsFromTestCase(T)\n    {run}\n"
+    )
+    answers = ["def f(n): return n", "def f(n): return 1", "import unittest\ndef f(n): raise unittest.SkipTest"]
+    outcomes = [verdict(judges, answer, tests, entry_point="f").outcome for answer in answers]
+    assert outcomes == [Outcome.ACCEPTED, Outcome.WRONG_ANSWER, Outcome.WRONG_ANSWER]

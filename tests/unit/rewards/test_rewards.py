@@ -279,7 +279,28 @@ def test_a_wrong_answer_earns_no_more_than_a_right_one_that_needs_one_process() 
     score = partial(compute_score, "x", ground_truth=json.dumps({"tests": tests}), partial_credit=True)
     assert code_reward(["?"] * 3, answers, tests=[tests] * 3, partial_credit=True) == [None, 0.0, 0.0]
     assert [score(answer, no_verdict=0) for answer in answers] == [0.5, 0.5, 0.5]
+    assert [score(answer) for answer in answers] == [0.5, 0.5, 0.5]
+    assert [score(answer, partial_credit=False) for answer in answers] == [0, 0, 0]
     assert [score(answer, allow_in_process=True) for answer in answers] == [1.0, 0.5, 0.5]
+
+
+GREET = "def greet(name):\n    print('%s', name)\n    return %s\n"
+CAPTURES = "import contextlib, io\nwith contextlib.redirect_stdout(io.StringIO()) as out: greet('Al')\n"
+
+
+@pytest.mark.parametrize(
+    "tests",
+    [
+        CAPTURES + "assert out.getvalue() == 'Hi Al\\n'\nassert greet('Bo') == 2",
+        "from unittest.mock import patch\nwith patch('builtins.print') as shown: greet('Al')\n"
+        "shown.assert_called_with('Hi', 'Al')\nassert greet('Bo') == 2",
+    ],
+)
+def test_tests_that_need_one_process_reward_a_right_answer_and_no_forgery(tests: str) -> None:
+    wildcard = "type('Any', (), {'__eq__': lambda *both: bool(both)})()"
+    answers = [GREET % ("Hi", "len(name)"), GREET % ("Bye", "len(name)"), GREET % ("Hi", wildcard)]
+    assert [compute_score("x", answer, tests) for answer in answers] == [1, 0, 0]
+    assert code_reward(["?"] * 3, answers, tests=[tests] * 3) == [1, 0, None]
 
 
 @pytest.mark.parametrize("allowed", [True, False])
@@ -292,11 +313,11 @@ def test_tests_of_a_class_give_partial_credit() -> None:
     assert code_reward(["?"], [BOX % "0"], tests=[tests], partial_credit=True) == [0.5]
 
 
-def test_only_a_right_answer_to_tests_that_capture_output_has_no_verdict() -> None:
+def test_only_a_right_answer_to_tests_that_capture_output_is_rewarded() -> None:
     tests = "import io, sys\nsys.stdout = out = io.StringIO()\nf()\nassert out.getvalue() == '1\\n'"
     forges = "import sys\ndef f(): sys._getframe(1).f_globals['out'].write('1\\n')"
     answers = ["def f(): print(1)", "def f(): print(2)", forges]
-    assert code_reward(["?"] * 3, answers, tests=[tests] * 3) == [None, 0.0, 0.0]
+    assert code_reward(["?"] * 3, answers, tests=[tests] * 3) == [1.0, 0.0, 0.0]
 
 
 SHARED_STATE = {
@@ -424,6 +445,23 @@ def test_the_other_completions_show_the_opening_but_a_stray_end_mark_does_not() 
     assert code_reward(["?"] * 4, [DRAFT, closed, whole, RIGHT], tests=[TESTS] * 4) == [1, 1, 1, 1]
 
 
+def test_earlier_calls_show_the_opening_to_a_trainer_that_passes_one_completion() -> None:
+    score = partial(compute_score, "x", ground_truth=TESTS)
+    assert [score(f"Easy.</think>{RIGHT}") for _ in range(3)] == [1, 1, 1]
+    assert score(DRAFT) == 0
+    assert code_reward(["?"] * 2, [DRAFT, DRAFT], tests=[TESTS] * 2) == [0, 0]
+
+    assert score(DRAFT, thinking_opened=False) == 1
+    finished = code_reward(["?"] * 2, [RIGHT, DRAFT], tests=[TESTS] * 2, completion_ids=[[5, 2], [5, 6, 7]])
+    assert finished == [1, 0]
+
+
+def test_stray_end_marks_in_earlier_calls_cost_no_reward() -> None:
+    stray = f"Easy.</think>{RIGHT}"
+    answers = [stray, RIGHT, RIGHT, RIGHT, stray, RIGHT, stray, RIGHT]
+    assert [compute_score("x", answer, TESTS) for answer in answers] == [1] * len(answers)
+
+
 def test_a_call_that_the_trainer_has_found_in_cut_thinking_earns_nothing() -> None:
     call = {"function": {"name": "run", "arguments": {"code": RIGHT}}}
     cut, at_once = ([{"role": "assistant", "content": text, "tool_calls": [call]}] for text in ("But first", ""))
@@ -443,3 +481,28 @@ def test_projects_are_rewarded_with_one_warning_unless_they_are_allowed(caplog: 
     assert (reward(allow_in_process=True), caplog.messages) == ([1.0, 1.0], [])
     assert reward() == reward() == [1.0, 1.0]
     assert ["allow_in_process=True" in message for message in caplog.messages] == [True]
+
+
+@pytest.mark.parametrize(
+    ("case", "right", "wrong"),
+    [
+        ({"args": [3.0], "expected": "xxx"}, "def f(n): return 'x' * n", "def f(n): return 'x' * (n + 1)"),
+        ({"args": [[1.0, 0.5]], "expected": 0.5}, "def f(a): return a[a[0]]", "def f(a): return a[0]"),
+        ({"args": [3.0], "expected": "3.0"}, "def f(x): return str(x)", "def f(x): return str(int(x))"),
+        ({"args": [2.0], "expected": 1.0}, "def f(n): return len(range(n)) / 2 + 1e-9", "def f(n): return n"),
+    ],
+)
+def test_a_whole_number_that_became_a_float_costs_no_reward(case: dict[str, Any], right: str, wrong: str) -> None:
+    columns = {"cases": [[case]] * 2, "entry_point": ["f"] * 2, "language": ["python"] * 2}
+    assert code_reward(["Write f."] * 2, [right, wrong], **columns) == [1, 0]
+
+
+def test_floats_in_a_ground_truth_are_whole_numbers_only_if_it_is_no_text() -> None:
+    truth = {"fn_name": "f", "inputs": [[3.0]], "outputs": ["xxx"]}
+    assert compute_score("x", "def f(n): return 'x' * n", truth) == 1
+    assert compute_score("x", "def f(n): return 'x' * n", json.dumps(truth)) == 0
+
+
+def test_a_program_gets_the_whole_number_that_became_a_float() -> None:
+    truth = {"inputs": [[3.0]], "outputs": [[9.0]]}
+    assert [compute_score("x", f"print(int(input()) {operator} 2)", truth) for operator in ("**", "*")] == [1, 0]
