@@ -26,7 +26,7 @@ def test_brackets_are_shown_and_results_of_any_name_are_read(halo: CommandLine) 
     prepare(halo)
     names = ["out/a.jsonl", "out/b.jsonl.json", "out/qwen2.5", "out/.c.json", "out/d_results.jsonl"]
     for name in names:
-        scored = halo("benchmark", "score", "s.jsonl", "--prompts", "p.jsonl", "--output", name)
+        scored = halo("benchmark", "score", "s.jsonl", "--prompts", "p.jsonl", "--output", name, "--verbose")
         assert scored.status == 0, scored.err
     shown = halo("data", "show", "p.jsonl")
     compared = halo("benchmark", "compare", *names[:2])

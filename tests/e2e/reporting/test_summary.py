@@ -22,7 +22,7 @@ def ran(tmp_path_factory: pytest.TempPathFactory) -> tuple[CommandLine, str]:
     halo.write("p.jsonl", *({**problem, "id": name, "category": name} for name in ("café", "maths")))
     answers = {"café": "0111", "maths": "0001"}
     halo.write("modèle.jsonl", *({"problem_id": p, "text": f"print({n})"} for p, ns in answers.items() for n in ns))
-    answer = halo(*RUN, "--samples", "4", "--output", "r.json")
+    answer = halo(*RUN, "--samples", "4", "--output", "r.json", "--verbose")
     assert answer.status == 0, answer.err
     return halo, answer.out
 

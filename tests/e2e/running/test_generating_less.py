@@ -67,4 +67,4 @@ def test_a_problem_that_cannot_be_judged_has_no_programs_to_change(halo: Command
     halo.write("p.jsonl", *({"id": name, "question": name.strip("_"), "input_output": tests} for name in ("add", "_")))
     answer = "```python\nprint(input())\n```\nThis program prints the line that it has read."
     halo.write("answers.jsonl", {"problem_id": "add", "text": answer, "n_tokens": 40})
-    assert "changed 0 of 2 programs" in halo(*RUN, "--prompts", "p.jsonl", "--samples", "2").out
+    assert "changed 0 of 2 programs" in halo(*RUN, "--prompts", "p.jsonl", "--samples", "2", "--verbose").out
