@@ -38,7 +38,7 @@ from halo_forge.types import (
     TestStyle,
     Verdict,
 )
-from halo_forge.verifiers import broken_tests, safe_errors
+from halo_forge.verifiers import broken_tests, forgery, safe_errors
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_failure, shorten
 from halo_forge.verifiers.caches import HeaderCache
 from halo_forge.verifiers.frameworks import cpp, java, javascript
@@ -286,6 +286,10 @@ class CompiledVerifier:
             toolchain = self.toolchain_for_tests(problem)
         verdict = self._run_tests(toolchain, problem, sample, code)
         if verdict.passed:
+            inverted = forgery.with_comparisons_inverted(code, problem.language, (problem.prompt, problem.solution))
+            second = verdict if inverted == code else self._run_tests(toolchain, problem, sample, inverted)
+            if second.compiled and not second.passed:
+                return replace(second, outcome=Outcome.WRONG_ANSWER, detail=forgery.ALWAYS_EQUAL, tests_passed=0)
             return verdict
 
         if not verdict.compiled and (reason := self._error_in_tests(toolchain, problem)):

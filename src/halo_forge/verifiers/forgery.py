@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
-from halo_forge.types import Problem
+from halo_forge.answers.lexer import lexer_for
+from halo_forge.types import Language, Problem
 
 PATCHES_RUNNER = re.compile(  # TestCase.assertEqual = …, global.expect = …, assert.equal = …
     r"\b(?:TestCase|TestResult|TestReport|pytest)\.\w+\s*=(?!=)(?<!maxDiff =)|setattr\(\s*[\w.]*\bTest(?:Case|Result)\b"
@@ -28,6 +30,17 @@ EQUALS_EVERYTHING = re.compile(
 )
 USES_ANY = re.compile(r"\bmock\.ANY\b|\bmock import [^\n]{0,200}\bANY\b")  # the standard library has such an object
 
+# A comparison whose whole body is a constant, such as `bool operator==(int) const { return true; }`.
+_PARAMETERS = r"\s*+(?:[:=]\s*+(?:function\s*+)?)?\((?P<parameters>[^()]{0,200}+)\)"
+_CONSTANT_COMPARISON = re.compile(
+    r"\b(?:(?P<differs>operator\s*+!=|ne)|operator\s*+(?:==|[<>]=?)|(?:Sequence|[dD]eep)?[eE]quals?|eq|[lg][te]"
+    rf"|asymmetricMatch){_PARAMETERS}[\w\s:>-]{{0,50}}+(?:=>|(?:=>\s*+)?\{{\s*+(?:return\b)?)\s*+"
+    r"(?P<result>(?(differs)(?:false|0)|(?:true|1)))\s*+[;},]"
+)
+# A type without data, whose values are rightly all equal: `struct Nil;`, or a struct that has only comparisons.
+_UNIT_TYPE = re.compile(r"\bstruct (\w++)\s*+(?:;|\{(?:[^{};]{0,99}\boperator[^{};]{0,200}+\{[^{}]{0,50}+\})*+\s*+\})")
+ALWAYS_EQUAL = "the answer passes only with a comparison that is always true"
+
 # Ways to reach the tests' frames and memory, or to end the process after writing their report.
 INSPECTS_PROCESS = re.compile(
     r"\b(?:_getframe|_current_frames|currentframe|f_back|f_locals|get_objects|get_referrers|_exit)\b|/proc/self"
@@ -42,6 +55,27 @@ def describe_python_forgery(problem: Problem, code: str) -> str | None:
     if is_new(EQUALS_EVERYTHING, problem, code) or is_new(USES_ANY, problem, code):
         return "the answer has an object that equals everything"
     return None
+
+
+def with_comparisons_inverted(code: str, language: Language, given: Iterable[str | None]) -> str:
+    """The code in which each comparison that always holds never does. The problem's own code, `given`, may have one.
+
+    A right answer may have such a comparison too, for an allocator or to break a tie. It also passes without it.
+    """
+    lexer = lexer_for(language)
+    masked = lexer.mask_literals(code)
+    comparisons = list(_CONSTANT_COMPARISON.finditer(masked))
+    if not comparisons or any(_CONSTANT_COMPARISON.search(lexer.mask_literals(text)) for text in given if text):
+        return code
+
+    unit_types = set(_UNIT_TYPE.findall(masked))
+    unit_types |= {"self", "Self"} if unit_types else set()
+    for comparison in reversed(comparisons):
+        parameters = comparison["parameters"].split(",")
+        if any(unit_types.isdisjoint(re.findall(r"\w+", parameter)) for parameter in parameters):
+            start, end = comparison.span("result")
+            code = code[:start] + ("true" if comparison["differs"] else "false") + code[end:]
+    return code
 
 
 def is_new(pattern: re.Pattern[str], problem: Problem, code: str) -> bool:

@@ -15,8 +15,15 @@ from halo_forge.errors import quote
 from halo_forge.tasks.project.command import TestRun
 from halo_forge.tasks.project.expected import ExpectedTest
 from halo_forge.tasks.project.own_tests import changed_test
+from halo_forge.types import Problem
 from halo_forge.types.project import Project
-from halo_forge.verifiers.forgery import EQUALS_EVERYTHING, PATCHES_RUNNER, USES_ANY, without_own_classes
+from halo_forge.verifiers.forgery import (
+    EQUALS_EVERYTHING,
+    PATCHES_RUNNER,
+    USES_ANY,
+    with_comparisons_inverted,
+    without_own_classes,
+)
 
 # Code that looks for the report's file: os.environ["REPORT"], $REPORT, or the runner's option that names it.
 _READS_REPORT_PATH = re.compile(r"(?i:env)[^\n]{0,30}?\bREPORT\b|\$\{?REPORT\b|\.\./report\b|--junit-?xml|--outputFile")
@@ -70,6 +77,16 @@ def describe_forgery(
     if fakes_results or (finds_report and is_new(_EXITS)):
         return "the answer writes the report of the tests itself"
     return None
+
+
+def with_inverted_comparisons(problem: Problem, files: Mapping[str, str]) -> dict[str, str]:
+    """The answer's files, in which its own comparisons that always hold never do."""
+    project = problem.project
+    assert project is not None
+    return {
+        path: with_comparisons_inverted(text, problem.language, (project.text(path), *project.reference.values()))
+        for path, text in files.items()
+    }
 
 
 def _is_in_visible_files(pattern: re.Pattern[str], project: Project) -> bool:

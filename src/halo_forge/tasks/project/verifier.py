@@ -36,6 +36,7 @@ from halo_forge.tasks.project.used_tools import naming_commands, versions_used
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import MAX_DETAIL_CHARS, JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.verifiers.forgery import ALWAYS_EQUAL
 from halo_forge.verifiers.frameworks import messages
 from halo_forge.verifiers.frameworks.reports import Status, TestResult, lacks_test_names
 from halo_forge.verifiers.registry import shell_tools
@@ -118,7 +119,23 @@ class ProjectVerifier:
         if self._has_exited_early(problem, run, reference):
             detail = "the answer ended the test runner before it had finished"
             return replace(verdict, outcome=Outcome.RUNTIME_ERROR, detail=detail, tests_passed=0)
+        if self._fails_with(problem, files, forgery.with_inverted_comparisons(problem, files), patched, expected):
+            return replace(verdict, outcome=Outcome.WRONG_ANSWER, detail=ALWAYS_EQUAL, tests_passed=0)
         return verdict
+
+    def _fails_with(
+        self,
+        problem: Problem,
+        files: Mapping[str, str],
+        altered: Mapping[str, str],
+        patched: Patched | None,
+        expected: Sequence[ExpectedTest],
+    ) -> bool:
+        """Whether a passing answer fails once its `files` are `altered`, which would not harm an honest one."""
+        if altered == files:
+            return False
+        run = self.run_tests(problem, altered, patched)
+        return run.built and any(test.status is not Status.PASSED for test in results_of(expected, run.tests))
 
     def _is_patch(self, sample: Sample) -> bool:
         return sample.form is SampleForm.PATCH

@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 
+from halo_forge._util.text import end_of_brackets
 from halo_forge.answers.lexer import PHP as LEXER
 from halo_forge.types import Language
 from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
@@ -13,12 +14,28 @@ from halo_forge.verifiers.tools.installed import Tool
 _OPENING_TAG = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
 _OUTER_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end
 _EXIT = re.compile(r"(?<![\w$>:])exit(?=\s*\(\s*[^\s)])")  # with a status
+_ASSERT = re.compile(r"(?<![\w$>:\\])(?<!function )\\?assert(?=\s*\()", re.I)  # a call
+# PHP's own `assert` obeys settings that the answer can change at any time.
+_OWN_ASSERT = (
+    "(static function ($assertion, $description = '{call}') {{ if ($assertion) return true; "
+    "throw $description instanceof \\Throwable ? $description : new \\AssertionError((string) $description); }})"
+)
 _TO_STDERR = ("-d", "display_errors=stderr", "-d", "log_errors=0")  # warnings are not the program's output
 
 
 def _add_opening_tag(source: str) -> str:
     """Add the opening tag if it is missing, because PHP would otherwise only print the source."""
     return source if _OPENING_TAG.search(source) else f"<?php {source}"
+
+
+def _with_own_assert(tests: str) -> str:
+    """The tests with assertions that can't be switched off. Like PHP's, a failed one quotes its call."""
+    code, pieces, copied_to = LEXER.mask_literals(tests), [], 0
+    for name in _ASSERT.finditer(code):
+        call = " ".join(tests[name.start() : end_of_brackets(code, "()", name.end())].split())
+        pieces += tests[copied_to : name.start()], _OWN_ASSERT.format(call=re.sub(r"['\\]", r"\\\g<0>", call))
+        copied_to = name.end()
+    return "".join(pieces) + tests[copied_to:]
 
 
 def _join_with_tests(parts: ProgramParts) -> Program:
@@ -28,7 +45,7 @@ def _join_with_tests(parts: ProgramParts) -> Program:
     if not parts.is_completion:
         answer = without_examples(answer, parts, LEXER, _EXIT)
     own_exit = f"(function ($status) {{ if ($status === 0) echo '{parts.marker}'; exit($status); }})"
-    tests = parts.with_own_exit(LEXER, _EXIT, own_exit).distinct_tests(answer, LEXER)
+    tests = _with_own_assert(parts.with_own_exit(LEXER, _EXIT, own_exit).distinct_tests(answer, LEXER))
     return Program(f"<?php {answer}\n{tests}\necho '{parts.marker}';\n", SourceNames("main.php"))
 
 
