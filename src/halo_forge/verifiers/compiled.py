@@ -38,7 +38,7 @@ from halo_forge.types import (
     TestStyle,
     Verdict,
 )
-from halo_forge.verifiers import broken_tests, forgery, safe_errors
+from halo_forge.verifiers import broken_tests, forgery, safe_errors, undefined_values
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_failure, shorten
 from halo_forge.verifiers.caches import HeaderCache
 from halo_forge.verifiers.frameworks import cpp, java, javascript
@@ -404,7 +404,7 @@ class CompiledVerifier:
 
         def run(stdin: str) -> Execution:
             command = run_command(toolchain, names, files, stdin, limits)
-            execution = self.context.run(command)
+            execution = undefined_values.run_guarded(toolchain.spec.language, command, self.context.run)
             if execution.exit_code != 0:
                 require_loadable(self.context, command, execution.stderr.decode(errors="replace"))
             return execution
@@ -415,8 +415,31 @@ class CompiledVerifier:
             early_runs.append(run(inputs[0]))
         syntax_is_proven = early_runs and early_runs[0].killed_by is None and early_runs[0].exit_code == 0
         if not syntax_is_proven:
-            files, warned = self.compile(toolchain, names, files)
+            files, warned = self._compile_guarded(toolchain, program)
         return chain(early_runs, map(run, inputs[len(early_runs) :])), files, warned
+
+    def _compile_guarded(self, toolchain: Toolchain, program: Program) -> tuple[dict[str, bytes], bool]:
+        """Like `compile`, with the guards of `undefined_values`. Errors and warnings are about the unchanged source."""
+        spec = toolchain.spec
+        guards = undefined_values.guard_flags(spec, program.source)
+
+        def compile(source: str, *flags: str) -> tuple[dict[str, bytes], bool]:
+            guarded = replace(toolchain, spec=replace(spec, flags=(*flags, *spec.flags)))
+            try:
+                return self.compile(guarded, program.names, _source_files(replace(program, source=source)))
+            except CompileError as error:
+                if undefined_values.PATTERN_FLAG not in flags or undefined_values.PATTERN_FLAG not in str(error):
+                    raise
+            return compile(source, *(flag for flag in flags if flag != undefined_values.PATTERN_FLAG))  # an old gcc
+
+        files = None
+        if (with_returns := undefined_values.with_made_up_returns(spec, program.source)) != program.source:
+            with suppress(CompileError):
+                files, _ = compile(with_returns, *guards, "-w")
+        if files is not None and "-w" in spec.flags:
+            return files, False
+        unchanged_files, warned = compile(program.source, *guards)
+        return files or unchanged_files, warned
 
     def compile(
         self, toolchain: Toolchain, names: SourceNames, files: dict[str, bytes]

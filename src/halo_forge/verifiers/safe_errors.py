@@ -17,6 +17,7 @@ import re
 from halo_forge._util.scripts import source_file
 from halo_forge.types import Case, Execution, Outcome, Problem
 from halo_forge.verifiers.feedback import example
+from halo_forge.verifiers.undefined_values import note_in
 
 _MAX_READ_CHARS = 4000  # only this much is searched at each end of an output
 _WORD = re.compile(r"[A-Za-z_]\w*")
@@ -96,6 +97,8 @@ def crash_text(execution: Execution, visible_text: str) -> str:
     reason = safe_exception_text(stderr, visible_text)
     if not reason and execution.signal in _SIGNALS:
         reason = f"It was ended by {_SIGNALS[execution.signal]}."
+    if note := note_in(stderr):
+        reason = f"{reason}\n{note}".lstrip()
     return f"{reason}\nin the line: {quoted[-1]}" if reason and quoted else reason
 
 

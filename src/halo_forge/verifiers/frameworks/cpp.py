@@ -25,6 +25,8 @@ _DIFFERS_IN_CATCH_3 = re.compile(r"Matchers|_THAT\b|\b(?:Contains\w*|SKIP|STATIC
 _ASKS_FOR_MAIN = r"^[ \t]*#[ \t]*define[ \t]+(?:CATCH_CONFIG_(?:MAIN|RUNNER)|DOCTEST_CONFIG_IMPLEMENT\w*)\b.*"
 _ANY_FRAMEWORK = re.compile("|".join((_GTEST, _DOCTEST, _CATCH_2, _CATCH_3, _ASKS_FOR_MAIN)), re.M)
 _TEST = re.compile(r"\b(?:(?:TYPED_)?TEST(?:_[FP])?|\w*TEST_CASE\w*|TEST_SUITE|SCENARIO\w*)\s*\(")
+_MAIN = "\nint main(int halo_forge_count, char **halo_forge_words)"  # these names shadow none of the answer's
+_START_GTEST = "testing::InitGoogleTest(&halo_forge_count, halo_forge_words)"
 _RUNNER = "-DHALO_FORGE_RUNNER"
 
 
@@ -50,11 +52,11 @@ def _join(header: str, parts: ProgramParts) -> Program:
         tests = remove_declarations(tests, C_FAMILY, is_main)
         tests = re.sub(_ASKS_FOR_MAIN, "", tests, flags=re.M)
         tests = _ANY_FRAMEWORK.sub(lambda _: source_file(__package__, header), tests)
-        tests += "\nint main(int count, char **words) { return halo_forge_run(count, words); }\n"
+        tests += f"{_MAIN} {{ return halo_forge_run(halo_forge_count, halo_forge_words); }}\n"
     else:
         tests = re.sub(_INCLUDE % r"(gtest|gmock)\.h", r"#include <\1/\1.h>", tests, flags=re.M)
         if C_FAMILY.find_function(tests, c.MAIN) is None:
-            tests += "\nint main(int n, char **words) { testing::InitGoogleTest(&n, words); return RUN_ALL_TESTS(); }\n"
+            tests += f"{_MAIN} {{ {_START_GTEST}; return RUN_ALL_TESTS(); }}\n"
 
     return cpp.GCC.tests.join(replace(parts, tests=tests))
 

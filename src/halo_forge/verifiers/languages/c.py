@@ -37,6 +37,7 @@ NO_TESTS = "int main(void) {}"
 _C17, _C23 = "-std=gnu17", "-std=gnu2x"
 _NAMED_ERROR = re.compile(r": error: .*\[-W([\w-]+)\]$", re.M)
 MAIN = re.compile(r"\bmain\s*\(([^)]*)\)\s*(?:noexcept\s*)?(?:->\s*int\s*)?\{")
+_RESULT_OF_MAIN = re.compile(r"\b(int|auto)\s+\Z")
 _EXIT = re.compile(r"(?<![\w.>:])(?<!void )(?:std)?(?:::)?exit(?=\s*\(\s*[^\s)])")  # a call
 _LOCAL_INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*"([^"\n]+)".*', re.M)
 _STANDARD_IMPORT = re.compile(r"^(?:#include *<(?:\w+|(?:bits/)?std[\w+]+\.h)>|using (?:namespace )?std\b).*\n", re.M)
@@ -46,19 +47,20 @@ _DIRECTIVE = re.compile(r"#|%:|\?\?=")  # "#" with its digraph and trigraph
 _WHITESPACE = re.compile(r"[\s\0]*")
 _NAME = re.compile(r"\w+")
 # Print the marker only after the test function has returned, so that unwinding the stack does not print it.
+# This code must cause no warning, such as one about a shadowed name, because the user's flags may make that an error.
 _MAIN_TEMPLATE = """
-int main(int count, char **words) {{
-    (void)count; (void)words;
-    int status = {tests}({arguments});
-    if (status == 0) __builtin_printf("%s\\n", "{marker}");
-    return status;
+int main(int halo_forge_count, char **halo_forge_words) {{
+    int halo_forge_status = {tests}({arguments});
+    (void)halo_forge_count; (void)halo_forge_words;
+    if (halo_forge_status == 0) __builtin_printf("%s\\n", "{marker}");
+    return halo_forge_status;
 }}
 """
 _EXIT_TEMPLATE = """\
 #include <stdlib.h>
-__attribute__((noreturn, unused)) static void {name}(int status) {{
-    if (status == 0) __builtin_printf("%s\\n", "{marker}");
-    exit(status);
+__attribute__((noreturn, unused)) static void {name}(int halo_forge_status) {{
+    if (halo_forge_status == 0) __builtin_printf("%s\\n", "{marker}");
+    exit(halo_forge_status);
 }}
 """
 
@@ -78,7 +80,8 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
     else:
         answer += prompt_imports(parts.prompt, parts.answer, ("#include", "using ")) + parts.prompt_helpers(C_FAMILY)
         # The answer's own examples need not compile. A main that stays is renamed.
-        answer += RENAME_MAIN + remove_declarations(parts.answer, C_FAMILY, _is_example)
+        own_code = remove_declarations(parts.answer, C_FAMILY, _is_example)
+        answer += (RENAME_MAIN if re.search(r"\bmain\b|##", own_code) else "\n") + own_code  # an unused macro may warn
     answer, parts = _with_types_first(answer, parts, headers)
     tests = parts.distinct_tests(answer, C_FAMILY)
     # MultiPL-E's tests must get the answer's `search`, even if "using namespace std" brings in std::search.
@@ -87,11 +90,16 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
     if main is None:
         raise JudgeError("the tests have no main function")
     start, _, close = main
-    name, header = parts.secret_name("halo_forge_tests"), MAIN.match(C_FAMILY.mask_literals(tests), start)
+    name, code = parts.secret_name("halo_forge_tests"), C_FAMILY.mask_literals(tests)
+    header = MAIN.match(code, start)
     has_parameters = header is not None and header[1].strip() not in ("", "void")
-    arguments = "count, words" if has_parameters else ""  # argc and argv, as `_MAIN_TEMPLATE` names them
+    arguments = "halo_forge_count, halo_forge_words" if has_parameters else ""  # see `_MAIN_TEMPLATE`
     # Only a function that is called main returns 0 implicitly.
     renamed_main = name + tests[start + len("main") : close] + "\nreturn 0;\n" + tests[close:]
+    if header is not None and (result := _RESULT_OF_MAIN.search(code, max(0, start - 99), start)):
+        # Unlike main, other functions need a prototype under -Wmissing-declarations.
+        signature = " ".join(header[0].removeprefix("main").removesuffix("{").split()).replace("()", "(void)")
+        renamed_main = f"{name}{signature}; {result[1]} {renamed_main}"
     end = _MAIN_TEMPLATE.format(tests=name, arguments=arguments, marker=parts.marker)
     before, after = _split_at_answer(f"{tests[:start]}{renamed_main}{end}", solution_files)
     if exit_name in tests:

@@ -1,0 +1,95 @@
+"""Keeps a C or C++ program from passing with a value that it never set, which the optimiser may choose freely.
+
+- A variable that is not initialised starts with a pattern of bits.
+- In C++, a function that reaches its end without ``return`` ends the program.
+- C allows that if nobody uses the result. So the function returns a made-up value, and the program runs a second time
+  with another one. It fails if that makes a difference.
+
+These flags are no part of a run's `compile_flags`, and precompiled headers do not depend on them.
+
+Limits: memory from ``malloc`` or ``new`` gets no pattern, and neither does a program with a large array.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from signal import SIGILL
+
+from halo_forge.answers.declarations import declarations
+from halo_forge.answers.lexer import C_FAMILY
+from halo_forge.sandbox.base import Command
+from halo_forge.types import Execution, Language
+from halo_forge.verifiers.toolchain import CompiledLanguage
+
+PATTERN_FLAG = "-ftrivial-auto-var-init=pattern"  # since GCC 12
+MISSING_RETURN = "missing return: a function has reached its end without returning a value"
+_TRAP_FLAGS = ("-fsanitize=return", "-fsanitize-undefined-trap-on-error")  # a trap needs no library
+_TRAP_SIGNALS = (SIGILL, 5)  # on x86, and SIGTRAP on Arm
+_TRAP_NOTE = "note: a missing return ends a C++ program with this signal"
+_SECOND_RUN = "HALO_FORGE_SECOND_RUN"
+
+# An array that may have over 999 items. Filling `int buffer[MAX]` in each call could exceed a right answer's limits.
+_LARGE_ARRAY = re.compile(
+    r"(?:^|[;{}])[ \t]*+(?!(?:return|else|delete|do|case|throw)\b)(?:[\w:]++(?:<[^;(){}]{0,99}>)?[\s*]++){1,6}"
+    r"(?:[^;(){}]{0,200},[\s*]*+)?\w++\s*+\[(?!\s*+\d{0,3}+\s*+\](?!\s*+\[))|\b(?:array|bitset)\s*+<",
+    re.M,
+)
+_FUNCTION = re.compile(
+    r"\s*+(?:(?:static|extern|inline)\s++)*+(?P<type>\w[\w\s*]*?)\b(?P<name>\w++)\s*+\(.*\)\s*+", re.S
+)
+_LAST_RETURN = re.compile(r"[;{}]\s*+return\b[^;{}]*+;\s*+\}\s*+\Z")
+# It is one line, so that the compiler's and the program's line numbers stay.
+_MADE_UP_RETURN = (
+    "{{ extern char *getenv(const char *); extern int dprintf(int, const char *, ...); "
+    "static int halo_forge_byte = -1; {type} halo_forge_value; "
+    'if (halo_forge_byte < 0) {{ dprintf(2, "%s\\n", "{note}"); '
+    'halo_forge_byte = getenv("{variable}") ? 0 : sizeof halo_forge_value == 1 ? 1 : 254; }} '  # a bool is 0 or 1
+    "__builtin_memset(&halo_forge_value, halo_forge_byte, sizeof halo_forge_value); return halo_forge_value; }}"
+)
+
+
+def guard_flags(spec: CompiledLanguage, source: str) -> tuple[str, ...]:
+    """The flags that go before the toolchain's own, which can therefore override them."""
+    if spec.language not in (Language.C, Language.CPP) or not spec.run:
+        return ()
+
+    has_sanitizer = any(flag.startswith("-fsanitize=") for flag in spec.flags)  # a trap would replace its messages
+    traps = _TRAP_FLAGS if spec.language is Language.CPP and not has_sanitizer else ()
+    return traps if _LARGE_ARRAY.search(C_FAMILY.mask_literals(source)) else (*traps, PATTERN_FLAG)
+
+
+def with_made_up_returns(spec: CompiledLanguage, source: str) -> str:
+    """A C source in which each function with a result ends with ``return``. It may not compile if macros hide types."""
+    if spec.language is not Language.C or not spec.run:
+        return source
+
+    for item in reversed(declarations(source, C_FAMILY)):
+        function, code = _FUNCTION.fullmatch(item.head), C_FAMILY.mask_literals(item.text).rstrip()
+        if function is None or function["name"] == "main" or function["type"].split()[-1] == "void":
+            continue
+        if code.endswith("}") and not _LAST_RETURN.search(code):
+            end, result_type = item.start + len(code) - 1, " ".join(function["type"].split())
+            statement = _MADE_UP_RETURN.format(type=result_type, note=MISSING_RETURN, variable=_SECOND_RUN)
+            source = source[:end] + statement + source[end:]
+    return source
+
+
+def run_guarded(language: Language, command: Command, run: Callable[[Command], Execution]) -> Execution:
+    """Run a program. It fails if a made-up result has an effect, and its stderr then names the missing return."""
+    execution = run(command)
+    if language is Language.CPP and execution.signal in _TRAP_SIGNALS and execution.killed_by is None:
+        return replace(execution, stderr=execution.stderr + f"{_TRAP_NOTE}\n".encode())
+    if language is not Language.C or execution.exit_code != 0 or MISSING_RETURN.encode() not in execution.stderr:
+        return execution
+
+    second = run(replace(command, env={**command.env, _SECOND_RUN: "1"}))
+    if second.killed_by is not None or (second.exit_code, second.stdout) == (0, execution.stdout):
+        return execution
+    return replace(second, exit_code=1) if second.exit_code == 0 else second
+
+
+def note_in(stderr: str) -> str:
+    """What `run_guarded` or a program has said about a missing return, if anything. It reveals nothing of a test."""
+    return next((note for note in (MISSING_RETURN, _TRAP_NOTE) if note in stderr), "")
