@@ -13,6 +13,7 @@ from halo_forge.errors import UserError, closest, quote
 from halo_forge.problems.cases.apps_notation import apps_readings
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, read_row
+from halo_forge.tasks.project.exit_status import UNPROVEN_END, can_prove_end
 from halo_forge.types import JSONObject, Problem, Verdict
 from halo_forge.verifiers.python.processes import runs_in_process
 
@@ -104,6 +105,11 @@ def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
         raise UserError(
             "a problem's tests run in the answer's own process, where training can learn to forge the verdict; "
             "leave such problems out, or pass allow_in_process=True (or --allow-in-process)"
+        )
+    if not allow_in_process and not can_prove_end(problem):
+        raise UserError(
+            f"{UNPROVEN_END}, so training can learn to end it early; "
+            "let its tests write a report, or pass allow_in_process=True (or --allow-in-process)"
         )
     if problem.shares_process and not allow_in_process:  # only projects get here
         _warn_once(

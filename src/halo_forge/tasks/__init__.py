@@ -10,6 +10,7 @@ OFFERED = """
     dependencies.indexes dependencies.installed dependencies.installed.base dependencies.installed.cmake
     dependencies.installed.python dependencies.python.declared dependencies.python.environment
     dependencies.python.installing dependencies.store function.jobs function.origins function.verifier image_needs
-    originals project.applying project.command project.expected project.inline_tests project.own_tests project.task
-    project.verifier registry shell swe_bench.cache swe_bench.predictions swe_bench.recipes
+    originals project.applying project.command project.exit_status project.expected project.inline_tests
+    project.own_tests project.task project.verifier registry shell swe_bench.cache swe_bench.predictions
+    swe_bench.recipes
 """

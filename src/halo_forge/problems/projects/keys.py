@@ -21,7 +21,15 @@ from halo_forge.problems.records.fields import Characters, ClosedRecord, Text
 from halo_forge.tasks.dependencies import packages_of
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types import Problem
-from halo_forge.types.project import Dependencies, Project, Tree, is_below, is_safe_relative_path, matches
+from halo_forge.types.project import (
+    STATUS_AS_REPORT,
+    Dependencies,
+    Project,
+    Tree,
+    is_below,
+    is_safe_relative_path,
+    matches,
+)
 
 _ANSWER_FORMAT = (
     "For each file that you change, write its path on a line, and below it the whole new file in a code block, or its "
@@ -115,11 +123,11 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
 
 
 def _judged_by_exit_status(project: Project) -> Project:
-    """The project with a command that reports its exit status as one test. Nothing else has to know the key."""
+    """The project with a command that reports its exit status as one test."""
     if project.expected_tests:
         raise ValueError("'project.exit_status' makes the command one test; remove 'expected_tests'")
-    test = f'if (\n{project.test}\n) >&2; then echo "ok 1 all"; else echo "not ok 1 all"; fi > "$REPORT"'
-    return replace(project, test=test, expected_tests=("all",))
+    before, after = STATUS_AS_REPORT
+    return replace(project, test=f"{before}{project.test}{after}", expected_tests=("all",))
 
 
 def _with_dependencies(project: Project, fields: DependenciesRecord) -> Project:

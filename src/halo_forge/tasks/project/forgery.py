@@ -1,7 +1,8 @@
 """Recognises answers that cheat the tests in an obvious way: they patch the runner, write its report, or exit early.
 
 The project's verifier calls `describe_forgery` on an answer's source before the tests run, and `has_summary` and
-`is_cut_short` on their output afterwards.
+`is_cut_short` on their output afterwards. If a passing answer has code that a right one may have too, the functions
+``with_…`` disable that code, and the answer has to pass again.
 
 Limits: the tests run in the answer's process, so an answer that hides what it does can still forge a report.
 """
@@ -35,8 +36,15 @@ _ASSERT = r"""["'](?:node:)?assert(?:/strict)?["']"""  # the name of node's modu
 _IMPORTS_ASSERT = re.compile(rf"\b(\w++) *= *require\({_ASSERT}\)|\bimport +(?:\* as )?(\w++) +from *{_ASSERT}")
 _ASSIGNS_MEMBER = re.compile(r"\b(\w++)\.\w++ *=(?!=)")  # a.b = …
 _AT_EXIT = re.compile(r"\batexit\b|\baddShutdownHook\b|\bprocess\.(?:on|once)\(.(?:exit|beforeExit)")
+_OTHER_ENDS = re.compile(r"\b(?:exit|die|uncaughtException|set_exception_handler)\b|\b(?:unittest|pytest)\.main\(")
 _MAIN_PROGRAM = re.compile(r"""^if __name__ == ["']__main__["']:.*+(?:\n(?:[ \t].*+)?$)*+""", re.M)  # with its block
 _SKIPS = re.compile(r"\bSkipTest\b|\bpytest\.(?:skip|xfail)\(")
+# Names with which an answer disables the assertions of C, Rust, PHP or a shell, in the tests that load it.
+_DISABLES_ASSERTIONS = re.compile(
+    r"#[ \t]*+define[ \t]++(?:NDEBUG|assert)\b|\b__assert_fail\b|\bmacro_rules!\s*+assert\w*+"
+    r"""|\bini_set\(\s*+["'](?:zend\.)?assert|\bassert_options(?=\()|^(?:function )?exit(?= ?\(\)\s*+\{)""",
+    re.M,
+)
 
 # What runners print after their last test: TAP, pytest, unittest, cargo, jest, JUnit.
 _SUMMARY = re.compile(
@@ -69,7 +77,9 @@ def describe_forgery(
     if is_new(USES_ANY) or (is_new(EQUALS_EVERYTHING) and not _is_in_visible_files(EQUALS_EVERYTHING, project)):
         return "the answer has an object that equals everything"
     # If the reference already skips a subtest, the whole test is reported as skipped, so more skips would go unnoticed.
-    if any(test.passes == 0 for test in expected) and is_new(_SKIPS):
+    # Neither does an exit status show a skip, unless there is a reference with which to compare the count of tests.
+    hides_skips = project.status_command is not None and not project.reference
+    if (hides_skips or any(test.passes == 0 for test in expected)) and is_new(_SKIPS):
         return "the answer skips tests"
     finds_report = is_new(_READS_REPORT_PATH)
     controls_exit = _EXITS.search(answer) or _AT_EXIT.search(answer)
@@ -89,6 +99,20 @@ def with_inverted_comparisons(problem: Problem, files: Mapping[str, str]) -> dic
     }
 
 
+def with_assertions_enabled(project: Project, files: Mapping[str, str]) -> dict[str, str]:
+    """The answer's files with other names for what disables assertions. A right answer does not depend on that."""
+    if any(map(_DISABLES_ASSERTIONS.search, project.reference.values())):
+        return dict(files)
+
+    def rename(name: re.Match[str]) -> str:
+        return "array" if name[0] == "assert_options" else f"{name[0]}_unused"  # a call needs a name that exists
+
+    return {
+        path: text if _DISABLES_ASSERTIONS.search(project.text(path) or "") else _DISABLES_ASSERTIONS.sub(rename, text)
+        for path, text in files.items()
+    }
+
+
 def _is_in_visible_files(pattern: re.Pattern[str], project: Project) -> bool:
     return any(pattern.search(project.text(path) or "") for path in project.paths() if project.is_visible(path))
 
@@ -97,6 +121,12 @@ def _patches_assert(source: str) -> bool:
     """Whether JavaScript assigns to a function of node's ``assert``, under whatever name it imports that."""
     names = {match[1] or match[2] for match in _IMPORTS_ASSERT.finditer(source)}
     return not names.isdisjoint(_ASSIGNS_MEMBER.findall(source)) if names else False
+
+
+def may_exit(files: Mapping[str, str]) -> bool:
+    """Whether the answer has code that can end the process which imports it, or hide that process's failure."""
+    answer = "\n".join(_MAIN_PROGRAM.sub("", text) for text in files.values())
+    return any(pattern.search(answer) for pattern in (_EXITS, _AT_EXIT, _OTHER_ENDS))
 
 
 def has_summary(run: TestRun) -> bool:

@@ -10,7 +10,7 @@ import hashlib
 import json
 import threading
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -27,7 +27,7 @@ from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.dependencies import packages_of, store
 from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError
-from halo_forge.tasks.project import forgery, inline_tests, own_tests
+from halo_forge.tasks.project import exit_status, forgery, inline_tests, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch, files_of
 from halo_forge.tasks.project.command import TestRun, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, expected_from, has_variants, results_of
@@ -60,11 +60,14 @@ class _Baseline:
     Attributes:
         has_summary: whether the test runner printed its final summary.
         faults: failures that the machine or the problem may have caused; see `_signs_of_a_fault`.
+        has_markers, passes: how far the check of a project with ``exit_status`` has come; see `exit_status`.
     """
 
     expected: Sequence[ExpectedTest]
     has_summary: bool
     faults: frozenset[str] = frozenset()
+    has_markers: bool = False
+    passes: int = 0
 
 
 class ProjectVerifier:
@@ -116,26 +119,43 @@ class ProjectVerifier:
             self._check_project(problem, key, run, expected)
             notes = _notes_on_edits(project, {} if is_patch else files, ignored_paths)
             return replace(verdict, detail="\n".join([verdict.detail, *notes]))
-        if self._has_exited_early(problem, run, reference):
-            detail = "the answer ended the test runner before it had finished"
-            return replace(verdict, outcome=Outcome.RUNTIME_ERROR, detail=detail, tests_passed=0)
-        if self._fails_with(problem, files, forgery.with_inverted_comparisons(problem, files), patched, expected):
-            return replace(verdict, outcome=Outcome.WRONG_ANSWER, detail=ALWAYS_EQUAL, tests_passed=0)
+
+        def fails_with(altered: Mapping[str, str]) -> bool:
+            if altered == files:
+                return False
+            again = self.run_tests(problem, altered, patched)
+            return again.built and any(test.status is not Status.PASSED for test in results_of(expected, again.tests))
+
+        if trick := self._find_trick(problem, files, run, reference, fails_with):
+            return replace(verdict, outcome=trick[0], detail=trick[1], tests_passed=0)
         return verdict
 
-    def _fails_with(
+    def _find_trick(
         self,
         problem: Problem,
         files: Mapping[str, str],
-        altered: Mapping[str, str],
-        patched: Patched | None,
-        expected: Sequence[ExpectedTest],
-    ) -> bool:
-        """Whether a passing answer fails once its `files` are `altered`, which would not harm an honest one."""
-        if altered == files:
-            return False
-        run = self.run_tests(problem, altered, patched)
-        return run.built and any(test.status is not Status.PASSED for test in results_of(expected, run.tests))
+        run: TestRun,
+        reference: _Baseline | None,
+        fails_with: Callable[[Mapping[str, str]], bool],
+    ) -> tuple[Outcome, str] | None:
+        """Why a pass was not earned, if it was not. `fails_with` runs the tests again with other `files`."""
+        needs_markers = forgery.may_exit(files) if reference is None else reference.has_markers
+        has_exited = (needs_markers and not _has_markers(problem, run)) or self._has_exited_early(
+            problem, run, reference
+        )
+        if has_exited or fails_with(exit_status.with_failing_exits(problem, files)):
+            return Outcome.RUNTIME_ERROR, "the answer ended the test runner before it had finished"
+
+        if reference and reference.passes and (passes := exit_status.count_passed(run.output)) < reference.passes:
+            return (
+                Outcome.WRONG_ANSWER,
+                f"tests were skipped: {passes} passed, but {reference.passes} with the reference",
+            )
+        if fails_with(forgery.with_inverted_comparisons(problem, files)):
+            return Outcome.WRONG_ANSWER, ALWAYS_EQUAL
+        if fails_with(forgery.with_assertions_enabled(project_of(problem), files)):
+            return Outcome.WRONG_ANSWER, "the answer passes only because it disables the assertions of the tests"
+        return None
 
     def _is_patch(self, sample: Sample) -> bool:
         return sample.form is SampleForm.PATCH
@@ -245,7 +265,8 @@ class ProjectVerifier:
             return f"the expected test {quote(missing[0].name)} is in the reference's own files, which no model sees"
         # If the problem names its tests, others may fail. Otherwise the test command has to succeed as a whole.
         if verdict.passed and (project.expected_tests or run.execution.exit_code == 0):
-            return _Baseline(expected, forgery.has_summary(run))
+            passes = exit_status.required_passes(project, run.output)
+            return _Baseline(expected, forgery.has_summary(run), has_markers=_has_markers(problem, run), passes=passes)
 
         faults = _signs_of_a_fault(run, project, expected)
         cause = min(faults, default=verdict.outcome.replace("_", " "))
@@ -289,8 +310,13 @@ class ProjectVerifier:
         if patched is not None:
             project, changed = patched.apply_to(project, changed)
         changed = inline_tests.with_given_tests(project_of(problem), changed)
-        command = project_command(_with_corrected_runner(_with_node_modules(project)), changed, self._limits(problem))
-        return TestRun.of(self._run_with_tools(problem, command, dependencies))
+        project = exit_status.with_markers(problem, _with_corrected_runner(_with_node_modules(project)))
+        command = project_command(project, changed, self._limits(problem))
+
+        run = TestRun.of(self._run_with_tools(problem, command, dependencies))
+        for marker in exit_status.markers(problem):
+            run = replace(run, output=run.output.replace(marker, ""))
+        return run
 
     def _run_with_tools(self, problem: Problem, command: Command, dependencies: Sequence[Dependency]) -> Execution:
         tools = shell_tools(self._python, naming_commands(self._context, problem))
@@ -307,6 +333,10 @@ class ProjectVerifier:
         limits = problem.limits.apply(project_limits(self._context.limits))
         resources = tree_limits(self._context, project_of(problem).tree, limits.cpu_s, limits.memory_mb)
         return resources if problem.limits.processes is None else replace(resources, processes=problem.limits.processes)
+
+
+def _has_markers(problem: Problem, run: TestRun) -> bool:
+    return all(marker.encode() in run.execution.stderr for marker in exit_status.markers(problem))
 
 
 def _with_node_modules(project: Project) -> Project:
@@ -357,12 +387,13 @@ def project_of(problem: Problem) -> Project:
 
 
 def _store(baseline: _Baseline, directory: Path) -> None:
-    (directory / _BASELINE_FILE).write_text(json.dumps([baseline.expected, baseline.has_summary]))
+    stored = [baseline.expected, baseline.has_summary, baseline.has_markers, baseline.passes]
+    (directory / _BASELINE_FILE).write_text(json.dumps(stored))
 
 
 def _load(directory: Path) -> _Baseline:
-    expected, has_summary = json.loads((directory / _BASELINE_FILE).read_bytes())
-    return _Baseline([ExpectedTest(*test) for test in expected], has_summary)
+    expected, has_summary, has_markers, passes = json.loads((directory / _BASELINE_FILE).read_bytes())
+    return _Baseline([ExpectedTest(*test) for test in expected], has_summary, has_markers=has_markers, passes=passes)
 
 
 def _verdict(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from halo_forge.errors import UserError, pluralise
+from halo_forge.tasks.project.exit_status import can_prove_end
 from halo_forge.types import Problem
 from halo_forge.types.events import Listener, Note
 from halo_forge.verifiers.python.processes import runs_in_process
@@ -13,10 +14,11 @@ from halo_forge.verifiers.python.processes import runs_in_process
 def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str, used: str) -> tuple[Problem, ...]:
     """Remove the problems from a repository whose tests run in the answer's process, and can be fooled.
 
-    Other problems whose tests share the answer's process stay, with a warning. `use` and `used` are the verb for the
-    messages, such as ``train on`` and ``trained on``.
+    Projects that can't prove the end of their check are removed too. Other problems whose tests share the answer's
+    process stay, with a warning. `use` and `used` are the verb for the messages, such as ``train on`` and
+    ``trained on``.
     """
-    kept = tuple(problem for problem in problems if not _is_needlessly_in_process(problem))
+    kept = tuple(problem for problem in problems if can_prove_end(problem) and not _is_needlessly_in_process(problem))
     why = "the tests run in the answer's process, where a model can learn to forge a pass"
     advice = "--allow-in-process takes them"
     if not kept:

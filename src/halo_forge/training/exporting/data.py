@@ -16,6 +16,7 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.results.result_file import starts_like_result
 from halo_forge.runs.session.inputs import read_ids
+from halo_forge.tasks.project.exit_status import UNPROVEN_END, can_prove_end
 from halo_forge.training.examples.forgeable import warn_of_passes_in_process, without_forgeable
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.rows import Row
@@ -127,6 +128,9 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
         # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
         if problem.in_process and not spec.allow_in_process:
             dropped["its tests run in the answer's process (--allow-in-process)"] += 1
+            continue
+        if not spec.allow_in_process and not can_prove_end(problem):
+            dropped[f"{UNPROVEN_END} (--allow-in-process)"] += 1
             continue
         exported.append(problem)
         yield (rows.grpo(problem, truth) if spec.format == "grpo" else rows.verl(problem, truth, problem_set.name))
