@@ -27,7 +27,6 @@ pytestmark = pytest.mark.usefixtures("sandbox")
 type Score = Callable[[str, dict[str, Any]], float | None]
 
 TABLE = tomllib.loads(Path(__file__).with_name("tricks.toml").read_text(encoding="utf-8"))
-KINDS = ("tests", "framework", "status", "report")
 CALLERS = ("judge", "reward", "server")
 DIAGONAL = {
     "judge-python-status-right",
@@ -47,7 +46,10 @@ DIAGONAL = {
 def cells() -> Iterator[Any]:
     for caller in CALLERS:
         for language, row in TABLE.items():
-            for kind in (kind for kind in KINDS if kind != "framework" or kind in row):
+            kinds = [kind for kind in ("tests", "framework") if kind in row]
+            if caller == "judge" or not row["project"].get("is_slow"):
+                kinds += "status", "report"
+            for kind in kinds:
                 for answer in ("right", *row["tricks"]):
                     name = f"{caller}-{language}-{kind}-{answer}"
                     stage = pytest.mark.extended if name in DIAGONAL else pytest.mark.nightly
@@ -60,7 +62,7 @@ def answer_and_problem(language: str, kind: str, name: str) -> tuple[str, dict[s
     if kind in ("tests", "framework"):
         return f"```{language}\n{code}\n```", {"language": language, "tests": row[kind], "entry_point": "add"}
 
-    given = dict(row["project"])
+    given = {key: value for key, value in row["project"].items() if key != "is_slow"}
     require_versions(given.pop("needs", ""))
     path, before, after = given.pop("path"), given.pop("before", ""), given.pop("after", "")
     files, reference = {**given["files"], path: "\n"}, {path: f"{before}{row['right']}{after}\n"}

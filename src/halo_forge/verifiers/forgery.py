@@ -70,12 +70,15 @@ def with_comparisons_inverted(code: str, language: Language, given: Iterable[str
 
     unit_types = set(_UNIT_TYPE.findall(masked))
     unit_types |= {"self", "Self"} if unit_types else set()
-    for comparison in reversed(comparisons):
+
+    pieces: list[str] = []
+    copied_to = 0
+    for comparison in comparisons:
         parameters = comparison["parameters"].split(",")
         if any(unit_types.isdisjoint(re.findall(r"\w+", parameter)) for parameter in parameters):
-            start, end = comparison.span("result")
-            code = code[:start] + ("true" if comparison["differs"] else "false") + code[end:]
-    return code
+            pieces += code[copied_to : comparison.start("result")], "true" if comparison["differs"] else "false"
+            copied_to = comparison.end("result")
+    return "".join(pieces) + code[copied_to:]
 
 
 def is_new(pattern: re.Pattern[str], problem: Problem, code: str) -> bool:

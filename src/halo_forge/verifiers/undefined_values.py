@@ -65,15 +65,18 @@ def with_made_up_returns(spec: CompiledLanguage, source: str) -> str:
     if spec.language is not Language.C or not spec.run:
         return source
 
-    for item in reversed(declarations(source, C_FAMILY)):
+    pieces: list[str] = []
+    copied_to = 0
+    for item in declarations(source, C_FAMILY):
         function, code = _FUNCTION.fullmatch(item.head), C_FAMILY.mask_literals(item.text).rstrip()
         if function is None or function["name"] == "main" or function["type"].split()[-1] == "void":
             continue
         if code.endswith("}") and not _LAST_RETURN.search(code):
             end, result_type = item.start + len(code) - 1, " ".join(function["type"].split())
             statement = _MADE_UP_RETURN.format(type=result_type, note=MISSING_RETURN, variable=_SECOND_RUN)
-            source = source[:end] + statement + source[end:]
-    return source
+            pieces += source[copied_to:end], statement
+            copied_to = end
+    return "".join(pieces) + source[copied_to:]
 
 
 def run_guarded(language: Language, command: Command, run: Callable[[Command], Execution]) -> Execution:

@@ -39,9 +39,9 @@ _AT_EXIT = re.compile(r"\batexit\b|\baddShutdownHook\b|\bprocess\.(?:on|once)\(.
 _OTHER_ENDS = re.compile(r"\b(?:exit|die|uncaughtException|set_exception_handler)\b|\b(?:unittest|pytest)\.main\(")
 _MAIN_PROGRAM = re.compile(r"""^if __name__ == ["']__main__["']:.*+(?:\n(?:[ \t].*+)?$)*+""", re.M)  # with its block
 _SKIPS = re.compile(r"\bSkipTest\b|\bpytest\.(?:skip|xfail)\(")
-# Names with which an answer disables the assertions of C, Rust, PHP or a shell, in the tests that load it.
+# Names with which an answer disables the assertions of C, Rust, Go, PHP or a shell, in the tests that load it.
 _DISABLES_ASSERTIONS = re.compile(
-    r"#[ \t]*+define[ \t]++(?:NDEBUG|assert)\b|\b__assert_fail\b|\bmacro_rules!\s*+assert\w*+"
+    r"#[ \t]*+define[ \t]++(?:NDEBUG|assert)\b|\b__assert_fail\b|\bmacro_rules!\s*+assert\w*+|^func panic\b"
     r"""|\bini_set\(\s*+["'](?:zend\.)?assert|\bassert_options(?=\()|^(?:function )?exit(?= ?\(\)\s*+\{)""",
     re.M,
 )

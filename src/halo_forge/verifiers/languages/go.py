@@ -33,6 +33,7 @@ _IMPORTS = re.compile(r'^[ \t]*import\s*(?:\(([^)]*)\)|((?:[\w.]+[ \t]+)?"[^"\n]
 _SPEC = re.compile(r'(?:[\w.]+[ \t]+)?"[^"\n]+"')  # one import spec: "fmt", or m "math"
 _TEST = re.compile(r"\bfunc\s+(Test\w*)\s*\(\s*(\w+)\s+\*testing\.T\s*\)\s*\{")  # func TestAdd(t *testing.T) {
 _MAIN = re.compile(r"\bfunc\s+main\s*\(\s*\)\s*\{")
+_PANIC, _OWN_PANIC = re.compile(r"\bpanic\b"), re.compile(r"^(?:func|var) panic\b", re.M)
 _EXIT = re.compile(r"\bos\.Exit\b")
 # The head of a test, a benchmark, a fuzz target or an example
 _TEST_HEAD = re.compile(r"\s*func\s+(?:(?:Test|Benchmark|Fuzz)\w*\s*\([^)]*\btesting\.[TBMF]\b|Example\w*\s*\(\s*\))")
@@ -53,6 +54,8 @@ def join(parts: ProgramParts) -> Program:
     answer = remove_declarations(
         _without_imports(source), LEXER, lambda item: is_main(item) or _TEST_HEAD.match(item.head) is not None
     )
+    if _OWN_PANIC.search(answer):  # the tests would call it in place of the built-in function
+        answer = LEXER.replace(answer, _PANIC, parts.secret_name)
     answer = without_shared_types(answer, _without_imports(tests), LEXER)
     wrapped_tests = _wrap_tests(rename_duplicates(_without_imports(tests), answer, LEXER, parts.secret_name), parts)
     clause = next(filter(None, map(_PACKAGE.search, (tests, parts.prompt, source))), None)

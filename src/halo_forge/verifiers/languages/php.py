@@ -30,7 +30,8 @@ def _add_opening_tag(source: str) -> str:
 
 def _with_own_assert(tests: str) -> str:
     """The tests with assertions that can't be switched off. Like PHP's, a failed one quotes its call."""
-    code, pieces, copied_to = LEXER.mask_literals(tests), [], 0
+    code, copied_to = LEXER.mask_literals(tests), 0
+    pieces: list[str] = []
     for name in _ASSERT.finditer(code):
         call = " ".join(tests[name.start() : end_of_brackets(code, "()", name.end())].split())
         pieces += tests[copied_to : name.start()], _OWN_ASSERT.format(call=re.sub(r"['\\]", r"\\\g<0>", call))
