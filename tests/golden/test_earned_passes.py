@@ -15,6 +15,7 @@ from halo_forge.training.examples.forgeable import without_forgeable
 from halo_forge.types import Language, Limits, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.compiled import CompiledVerifier
+from halo_forge.verifiers.forgery import with_comparisons_inverted
 from halo_forge.verifiers.registry import TOOLCHAINS
 from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges, read_answer
@@ -79,6 +80,19 @@ def test_the_judges_code_causes_no_warning(language: Language, own_flags: str, v
 
     verdict = judge(compiler, Problem("odd", "", language, tests=tests), Sample("odd", 0, answer))
     assert (verdict.detail, verdict.passed) == ("", True)
+
+
+@pytest.mark.parametrize(
+    ("language", "code"),
+    [
+        (Language.GO, "if reflect.DeepEqual(a, b) {\n\treturn true\n}"),
+        (Language.RUST, "if a.eq(&b) { return true; } match a { Equal(_) => true, _ => false }"),
+        (Language.CSHARP, "return a switch { _ when a.Equals(b) => true, _ => false };"),
+        (Language.CPP, "bool operator!=(End) const { return true; } // bool operator==(int) { return true; }"),
+    ],
+)
+def test_other_code_is_not_taken_for_a_constant_comparison(language: Language, code: str) -> None:
+    assert with_comparisons_inverted(code, language, ()) == code
 
 
 RIGHT = "def double(n): return 2 * n\n"

@@ -32,9 +32,11 @@ USES_ANY = re.compile(r"\bmock\.ANY\b|\bmock import [^\n]{0,200}\bANY\b")  # the
 
 # A comparison whose whole body is a constant, such as `bool operator==(int) const { return true; }`.
 _PARAMETERS = r"\s*+(?:[:=]\s*+(?:function\s*+)?)?\((?P<parameters>[^()]{0,200}+)\)"
+_DEFINES = r"(?:bool|boolean|fn|function|func(?: \([^()]{0,99}+\))?)\s++"  # a call may stand before a block too
 _CONSTANT_COMPARISON = re.compile(
-    r"\b(?:(?P<differs>operator\s*+!=|ne)|operator\s*+(?:==|[<>]=?)|(?:Sequence|[dD]eep)?[eE]quals?|eq|[lg][te]"
-    rf"|asymmetricMatch){_PARAMETERS}[\w\s:>-]{{0,50}}+(?:=>|(?:=>\s*+)?\{{\s*+(?:return\b)?)\s*+"
+    r"\b(?:(?P<differs>operator\s*+!=|fn ne)|operator\s*+(?:==|[<>]=?)|asymmetricMatch"
+    rf"|{_DEFINES}(?:(?:Sequence|[dD]eep)?[eE]quals?|eq|[lg][te]))"
+    rf"{_PARAMETERS}[\w\s:>-]{{0,50}}+(?:=>|(?:=>\s*+)?\{{\s*+(?:return\b)?)\s*+"
     r"(?P<result>(?(differs)(?:false|0)|(?:true|1)))\s*+[;},]"
 )
 # A type without data, whose values are rightly all equal: `struct Nil;`, or a struct that has only comparisons.

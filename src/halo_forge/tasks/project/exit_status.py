@@ -106,6 +106,8 @@ def _scripts(project: Project) -> dict[str, _Script]:
     """The scripts that report their end. One that only starts other programs can't tell how far those have come."""
 
     def checks_by_itself(text: str, script: _Script) -> bool:
+        if script is _PHP:  # no line can follow a namespace in braces
+            return not re.search(r"^namespace\b[^;]*\{", text, re.M)
         return bool(_SOURCES.search(text)) if script is _SHELL else not _STARTS_RUNNER.search(text)
 
     return {

@@ -10,7 +10,7 @@ Limits: the tests run in the answer's process, so an answer that hides what it d
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from halo_forge.errors import quote
 from halo_forge.tasks.project.command import TestRun
@@ -41,8 +41,9 @@ _MAIN_PROGRAM = re.compile(r"""^if __name__ == ["']__main__["']:.*+(?:\n(?:[ \t]
 _SKIPS = re.compile(r"\bSkipTest\b|\bpytest\.(?:skip|xfail)\(")
 # Names with which an answer disables the assertions of C, Rust, Go, PHP or a shell, in the tests that load it.
 _DISABLES_ASSERTIONS = re.compile(
-    r"#[ \t]*+define[ \t]++(?:NDEBUG|assert)\b|\b__assert_fail\b|\bmacro_rules!\s*+assert\w*+|^func panic\b"
-    r"""|\bini_set\(\s*+["'](?:zend\.)?assert|\bassert_options(?=\()|^(?:function )?exit(?= ?\(\)\s*+\{)""",
+    r"#[ \t]*+define[ \t]++(NDEBUG|assert)\b|\b(__assert_fail)\b|\bmacro_rules!\s*+(assert(?:_eq|_ne)?)\b"
+    r"""|^func (panic)\b|\bini_set\(\s*+["'](assert\.\w++|zend\.assertions)|\b(assert_options)\("""
+    r"|^(?:function )?(exit) ?\(\)\s*+\{",
     re.M,
 )
 
@@ -101,16 +102,18 @@ def with_inverted_comparisons(problem: Problem, files: Mapping[str, str]) -> dic
 
 def with_assertions_enabled(project: Project, files: Mapping[str, str]) -> dict[str, str]:
     """The answer's files with other names for what disables assertions. A right answer does not depend on that."""
-    if any(map(_DISABLES_ASSERTIONS.search, project.reference.values())):
-        return dict(files)
+
+    def names_in(texts: Iterable[str]) -> set[str]:
+        return {"".join(groups) for text in texts for groups in _DISABLES_ASSERTIONS.findall(text)}
 
     def rename(name: re.Match[str]) -> str:
-        return "array" if name[0] == "assert_options" else f"{name[0]}_unused"  # a call needs a name that exists
+        return "array" if name[0] == "assert_options" else f"{name[0]}_renamed"  # a call needs a name that exists
 
-    return {
-        path: text if _DISABLES_ASSERTIONS.search(project.text(path) or "") else _DISABLES_ASSERTIONS.sub(rename, text)
-        for path, text in files.items()
-    }
+    given = (*project.reference.values(), *(project.text(path) or "" for path in files))
+    if not (names := names_in(files.values()) - names_in(given)):
+        return dict(files)
+    pattern = re.compile(rf"(?<![\w:])(?:{'|'.join(map(re.escape, names))})\b(?!\.h)")  # also the answer's own uses
+    return {path: pattern.sub(rename, text) for path, text in files.items()}
 
 
 def _is_in_visible_files(pattern: re.Pattern[str], project: Project) -> bool:

@@ -112,7 +112,8 @@ class ProjectVerifier:
         run = self.run_tests(problem, files, patched)
         if reference is None and has_variants(expected, run.tests):  # only a run shows how many cases have to pass
             expected = self._untouched_baseline(problem).expected
-        verdict = _verdict(run, project, expected, self._limits(problem), builder)
+        limits = self._limits(problem)
+        verdict = _verdict(run, project, expected, limits, builder)
 
         # Double-check the verdict: the machine may have caused a failure, and the answer may have faked a pass.
         if not verdict.passed:
@@ -123,8 +124,8 @@ class ProjectVerifier:
         def fails_with(altered: Mapping[str, str]) -> bool:
             if altered == files:
                 return False
-            again = self.run_tests(problem, altered, patched)
-            return again.built and any(test.status is not Status.PASSED for test in results_of(expected, again.tests))
+            again = _verdict(self.run_tests(problem, altered, patched), project, expected, limits, builder)
+            return bool(again.compiled) and not again.passed
 
         if trick := self._find_trick(problem, files, run, reference, fails_with):
             return replace(verdict, outcome=trick[0], detail=trick[1], tests_passed=0)

@@ -14,7 +14,7 @@ from halo_forge.verifiers.tools.installed import Tool
 _OPENING_TAG = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
 _OUTER_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end
 _EXIT = re.compile(r"(?<![\w$>:])exit(?=\s*\(\s*[^\s)])")  # with a status
-_ASSERT = re.compile(r"(?<![\w$>:\\])(?<!function )\\?assert(?=\s*\()", re.I)  # a call
+_ASSERT = re.compile(r"(?<![\w$>:\\])(?<!function )\\?assert(?=\s*\()")  # a call
 # PHP's own `assert` obeys settings that the answer can change at any time.
 _OWN_ASSERT = (
     "(static function ($assertion, $description = '{call}') {{ if ($assertion) return true; "
