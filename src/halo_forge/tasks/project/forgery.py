@@ -39,11 +39,11 @@ _AT_EXIT = re.compile(r"\batexit\b|\baddShutdownHook\b|\bprocess\.(?:on|once)\(.
 _OTHER_ENDS = re.compile(r"\b(?:exit|die|uncaughtException|set_exception_handler)\b|\b(?:unittest|pytest)\.main\(")
 _MAIN_PROGRAM = re.compile(r"""^if __name__ == ["']__main__["']:.*+(?:\n(?:[ \t].*+)?$)*+""", re.M)  # with its block
 _SKIPS = re.compile(r"\bSkipTest\b|\bpytest\.(?:skip|xfail)\(")
-# Names with which an answer disables the assertions of C, Rust, Go, PHP or a shell, in the tests that load it.
+# Names with which an answer disables the assertions of the tests that load it, or swallows their failure.
 _DISABLES_ASSERTIONS = re.compile(
     r"#[ \t]*+define[ \t]++(NDEBUG|assert)\b|\b(__assert_fail)\b|\bmacro_rules!\s*+(assert(?:_eq|_ne)?)\b"
     r"""|^func (panic)\b|\bini_set\(\s*+["'](assert\.\w++|zend\.assertions)|\b(assert_options)\("""
-    r"|^(?:function )?(exit) ?\(\)\s*+\{",
+    r"|^(?:function )?(exit) ?\(\)\s*+\{|\.(?:on|once)\(.(uncaughtException|unhandledRejection)\b",
     re.M,
 )
 
