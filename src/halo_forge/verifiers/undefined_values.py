@@ -28,7 +28,7 @@ MISSING_RETURN = "missing return: a function has reached its end without returni
 _TRAP_FLAGS = ("-fsanitize=return", "-fsanitize-undefined-trap-on-error")  # a trap needs no library
 _TRAP_SIGNALS = (SIGILL, 5)  # on x86, and SIGTRAP on Arm
 _TRAP_NOTE = "note: a missing return ends a C++ program with this signal"
-_SECOND_RUN = "HALO_FORGE_SECOND_RUN"
+_SECOND_RUN = "OTHER_MADE_UP_RESULT"  # a variable in the sandbox
 
 # An array that may have over 999 items. Filling `int buffer[MAX]` in each call could exceed a right answer's limits.
 _LARGE_ARRAY = re.compile(
