@@ -1,7 +1,8 @@
 """Recognises answers that cheat the tests in an obvious way: they patch the runner, write its report, or exit early.
 
 The project's verifier calls `describe_forgery` on an answer's source before the tests run, and `has_summary` and
-`is_cut_short` on their output afterwards.
+`is_cut_short` on their output afterwards. If a passing answer has code that a right one may have too, the functions
+``with_…`` disable that code, and the answer has to pass again.
 
 Limits: the tests run in the answer's process, so an answer that hides what it does can still forge a report.
 """
@@ -9,14 +10,21 @@ Limits: the tests run in the answer's process, so an answer that hides what it d
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from halo_forge.errors import quote
 from halo_forge.tasks.project.command import TestRun
 from halo_forge.tasks.project.expected import ExpectedTest
 from halo_forge.tasks.project.own_tests import changed_test
+from halo_forge.types import Problem
 from halo_forge.types.project import Project
-from halo_forge.verifiers.forgery import EQUALS_EVERYTHING, PATCHES_RUNNER, USES_ANY, without_own_classes
+from halo_forge.verifiers.forgery import (
+    EQUALS_EVERYTHING,
+    PATCHES_RUNNER,
+    USES_ANY,
+    with_comparisons_inverted,
+    without_own_classes,
+)
 
 # Code that looks for the report's file: os.environ["REPORT"], $REPORT, or the runner's option that names it.
 _READS_REPORT_PATH = re.compile(r"(?i:env)[^\n]{0,30}?\bREPORT\b|\$\{?REPORT\b|\.\./report\b|--junit-?xml|--outputFile")
@@ -28,8 +36,16 @@ _ASSERT = r"""["'](?:node:)?assert(?:/strict)?["']"""  # the name of node's modu
 _IMPORTS_ASSERT = re.compile(rf"\b(\w++) *= *require\({_ASSERT}\)|\bimport +(?:\* as )?(\w++) +from *{_ASSERT}")
 _ASSIGNS_MEMBER = re.compile(r"\b(\w++)\.\w++ *=(?!=)")  # a.b = …
 _AT_EXIT = re.compile(r"\batexit\b|\baddShutdownHook\b|\bprocess\.(?:on|once)\(.(?:exit|beforeExit)")
+_OTHER_ENDS = re.compile(r"\b(?:exit|die|uncaughtException|set_exception_handler)\b|\b(?:unittest|pytest)\.main\(")
 _MAIN_PROGRAM = re.compile(r"""^if __name__ == ["']__main__["']:.*+(?:\n(?:[ \t].*+)?$)*+""", re.M)  # with its block
 _SKIPS = re.compile(r"\bSkipTest\b|\bpytest\.(?:skip|xfail)\(")
+# Names with which an answer disables the assertions of the tests that load it, or swallows their failure.
+_DISABLES_ASSERTIONS = re.compile(
+    r"#[ \t]*+define[ \t]++(NDEBUG|assert)\b|\b(__assert_fail)\b|\bmacro_rules!\s*+(assert(?:_eq|_ne)?)\b"
+    r"""|^func (panic)\b|\bini_set\(\s*+["'](assert\.\w++|zend\.assertions)|\b(assert_options)\("""
+    r"|^(?:function )?(exit) ?\(\)\s*+\{|\.(?:on|once)\(.(uncaughtException|unhandledRejection)\b",
+    re.M,
+)
 
 # What runners print after their last test: TAP, pytest, unittest, cargo, jest, JUnit.
 _SUMMARY = re.compile(
@@ -62,7 +78,9 @@ def describe_forgery(
     if is_new(USES_ANY) or (is_new(EQUALS_EVERYTHING) and not _is_in_visible_files(EQUALS_EVERYTHING, project)):
         return "the answer has an object that equals everything"
     # If the reference already skips a subtest, the whole test is reported as skipped, so more skips would go unnoticed.
-    if any(test.passes == 0 for test in expected) and is_new(_SKIPS):
+    # Neither does an exit status show a skip, unless there is a reference with which to compare the count of tests.
+    hides_skips = project.status_command is not None and not project.reference
+    if (hides_skips or any(test.passes == 0 for test in expected)) and is_new(_SKIPS):
         return "the answer skips tests"
     finds_report = is_new(_READS_REPORT_PATH)
     controls_exit = _EXITS.search(answer) or _AT_EXIT.search(answer)
@@ -70,6 +88,32 @@ def describe_forgery(
     if fakes_results or (finds_report and is_new(_EXITS)):
         return "the answer writes the report of the tests itself"
     return None
+
+
+def with_inverted_comparisons(problem: Problem, files: Mapping[str, str]) -> dict[str, str]:
+    """The answer's files, in which its own comparisons that always hold never do."""
+    project = problem.project
+    assert project is not None
+    return {
+        path: with_comparisons_inverted(text, problem.language, (project.text(path), *project.reference.values()))
+        for path, text in files.items()
+    }
+
+
+def with_assertions_enabled(project: Project, files: Mapping[str, str]) -> dict[str, str]:
+    """The answer's files with other names for what disables assertions. A right answer does not depend on that."""
+
+    def names_in(texts: Iterable[str]) -> set[str]:
+        return {"".join(groups) for text in texts for groups in _DISABLES_ASSERTIONS.findall(text)}
+
+    def rename(name: re.Match[str]) -> str:
+        return "array" if name[0] == "assert_options" else f"{name[0]}_renamed"  # a call needs a name that exists
+
+    given = (*project.reference.values(), *(project.text(path) or "" for path in files))
+    if not (names := names_in(files.values()) - names_in(given)):
+        return dict(files)
+    pattern = re.compile(rf"(?<![\w:])(?:{'|'.join(map(re.escape, names))})\b(?!\.h)")  # also the answer's own uses
+    return {path: pattern.sub(rename, text) for path, text in files.items()}
 
 
 def _is_in_visible_files(pattern: re.Pattern[str], project: Project) -> bool:
@@ -80,6 +124,12 @@ def _patches_assert(source: str) -> bool:
     """Whether JavaScript assigns to a function of node's ``assert``, under whatever name it imports that."""
     names = {match[1] or match[2] for match in _IMPORTS_ASSERT.finditer(source)}
     return not names.isdisjoint(_ASSIGNS_MEMBER.findall(source)) if names else False
+
+
+def may_exit(files: Mapping[str, str]) -> bool:
+    """Whether the answer has code that can end the process which imports it, or hide that process's failure."""
+    answer = "\n".join(_MAIN_PROGRAM.sub("", text) for text in files.values())
+    return any(pattern.search(answer) for pattern in (_EXITS, _AT_EXIT, _OTHER_ENDS))
 
 
 def has_summary(run: TestRun) -> bool:
