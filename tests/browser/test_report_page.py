@@ -106,6 +106,7 @@ def test_the_policy_lets_nothing_else_run(browser: Any, hostile: Path) -> None:
     tab.context.close()
 
 
+@pytest.mark.nightly
 def test_filters(browser: Any, folder: Path) -> None:
     page = Watched.opened(browser, folder / "two.html")
     tab = page.tab
@@ -268,6 +269,7 @@ def test_light_and_dark(browser: Any, folder: Path, scheme: str) -> None:
     page.check()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("name", ["one.html", "two.html"])
 def test_on_a_phone(browser: Any, folder: Path, name: str) -> None:
     page = Watched.opened(browser, folder / name, viewport={"width": 390, "height": 844}, has_touch=True)

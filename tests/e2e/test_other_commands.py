@@ -156,6 +156,7 @@ def test_doctor_where_no_sandbox_works(halo: CommandLine) -> None:
     assert "--unsafe" in answer.out
 
 
+@pytest.mark.nightly
 def test_verifiers_list(halo: CommandLine) -> None:
     answer = halo("verifiers", "list")
     assert answer.status == 0

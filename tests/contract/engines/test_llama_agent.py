@@ -64,6 +64,7 @@ def test_a_template_that_ignores_tools_is_named(caller: Path, tmp_path: Path) ->
         hf.run(caller, [project("a")], agent=True, engine_option={"slots": "1"}, output=tmp_path / "r.json")
 
 
+@pytest.mark.nightly
 def test_a_template_that_prints_no_calls_gets_the_name_of_one_that_works(caller: Path, tmp_path: Path) -> None:
     own = tmp_path / "own.jinja"
     own.write_text(

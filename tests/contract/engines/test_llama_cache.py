@@ -96,6 +96,7 @@ def test_a_text_depends_neither_on_its_slots_nor_on_the_size_of_the_cache(small_
     assert len({reply.text[-200:] for reply in fixed}) == len(requests)
 
 
+@pytest.mark.nightly
 def test_a_text_stays_the_same_if_no_slot_can_be_saved(small_file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     requests = asking_for([1400, 600, 1200])
     usual = replies(small_file, requests)
@@ -137,6 +138,7 @@ def test_a_large_budget_ends_the_thinking_in_a_later_segment(model_path: Path, t
     assert sum(work.tokens) <= 1.05 * 4200
 
 
+@pytest.mark.nightly
 def test_the_slots_return_after_a_long_answer(
     small_file: Path, work: Work, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

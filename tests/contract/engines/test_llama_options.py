@@ -89,6 +89,7 @@ def test_a_context_that_the_model_lacks_is_refused(small_file: Path) -> None:
         open_engine(request(small_file, "llamacpp", {"context": "1000000"}))
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("temperature", [0.2, 1.5])
 def test_dropping_negligible_tokens_first_changes_no_text(
     temperature: float, model_path: Path, monkeypatch: pytest.MonkeyPatch

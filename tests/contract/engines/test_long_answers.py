@@ -47,6 +47,7 @@ def test_llama_cpp_ends_a_loop(model_path: Path, tmp_path: Path) -> None:
     assert sample.n_tokens < 300
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_llama_cpp_enlarges_its_cache_for_long_answers(model_path: Path, tmp_path: Path, is_shared: bool) -> None:
     file = talkative_gguf(model_path, tmp_path / "m.gguf", ENDLESS, settings=LONG_CONTEXT)

@@ -76,6 +76,7 @@ def test_rust_tests_that_the_reference_changes_are_not_put_back(judges: Judges) 
     assert verdicts_of(judges, file, "a.rs", fixed)[0].passed
 
 
+@pytest.mark.nightly(after=2)
 @pytest.mark.parametrize(
     ("path", "source", "test", "is_kept"),
     [

@@ -220,6 +220,7 @@ RUNNERS = {
 }
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("tool", RUNNERS)
 def test_the_reports_of_real_runners_are_read(judges: Judges, tool: str) -> None:
     if shutil.which(tool) is None:

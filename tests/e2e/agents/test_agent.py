@@ -346,6 +346,7 @@ def test_shards_merge_and_their_episodes_are_written_as_atif(halo: CommandLine) 
     assert "tool_calls" not in failed["steps"][2]
 
 
+@pytest.mark.nightly
 def test_a_function_works_as_an_agent_in_text(tmp_path: Path) -> None:
     def model(messages: list[dict[str, str]]) -> str:
         return f"<think>\n```bash\nrm twice.py\n```\n</think>\n```bash\n{FIX}\n```" if len(messages) == 2 else "Done."

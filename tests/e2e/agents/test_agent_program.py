@@ -99,6 +99,7 @@ def test_a_program_solves_a_task_and_every_view_shows_its_episode(halo: CommandL
     assert (len(row["messages"]), row["tools"]) == (7, last.body["tools"])
 
 
+@pytest.mark.nightly
 def test_each_ending_is_named_and_the_patch_is_judged_anyway(halo: CommandLine) -> None:
     too_long = error(400, "This model's maximum context length is 40000 tokens", "context_length_exceeded")
     scripts: dict[str, list[Turn]] = {
@@ -184,6 +185,7 @@ def test_a_killed_run_keeps_finished_episodes_and_starts_the_others_again(halo: 
     assert not (halo.directory / "r.steps.jsonl").exists()
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [

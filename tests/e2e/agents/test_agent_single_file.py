@@ -20,6 +20,7 @@ def block(command: str) -> str:
     return f"```bash\n{command}\n```"
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("count", [4, pytest.param(164, marks=pytest.mark.nightly)])
 def test_humanevals_references_pass_and_saying_done_fails(tmp_path: Path, count: int) -> None:
     problems = load_problems("humaneval", count).problems

@@ -198,6 +198,7 @@ def test_a_context_that_the_server_does_not_state_is_tried_again_on_request(halo
     assert samples(halo)["late"]["passed"]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("higher", [9, 0])
 def test_a_higher_cost_limit_continues_a_run(halo: CommandLine, higher: int) -> None:
     def run_at(cost: float, config: str = MINI) -> Answer:

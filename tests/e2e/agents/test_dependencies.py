@@ -75,6 +75,7 @@ def machine(halo: CommandLine) -> Iterator[Machine]:
         yield machine
 
 
+@pytest.mark.nightly
 def test_jars_and_setup_are_prepared_once_read_only_and_part_of_the_run(machine: Machine) -> None:
     machine.files[JAR_PATH] = JAR
     needs = {"maven": "org.example:tool:1.0", "setup": 'cat "$CLASSPATH" * >"$PREBUILT/made"', "setup_files": "seen"}

@@ -153,6 +153,7 @@ def test_a_cancelled_command_ends_and_its_episode_continues(environment: hf.Envi
     asyncio.run(play())
 
 
+@pytest.mark.nightly
 def test_commands_that_only_wait_hold_up_no_other_episode() -> None:
     async def play(own: hf.Environment) -> None:
         last, *others = await asyncio.gather(*(own.aopen("add") for _ in range(EPISODES_PER_HOST + 2)))
@@ -196,6 +197,7 @@ def test_a_rollout_for_trl_has_one_tool_and_no_reward_after_a_failure(environmen
     asyncio.run(train())
 
 
+@pytest.mark.nightly
 @pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
 def test_a_fork_and_a_pickled_copy_have_their_own_processes(environment: hf.Environment) -> None:
     def solves(own: hf.Environment) -> bool:

@@ -40,6 +40,7 @@ def play_together(halo: CommandLine, count: int, limits: str, options: str, toge
     return answer
 
 
+@pytest.mark.nightly
 def test_the_soft_limit_is_raised_and_a_small_hard_limit_means_fewer_episodes(halo: CommandLine) -> None:
     answer = play_together(halo, 11, "ulimit -Sn 40; ulimit -Hn 260", "--concurrency 11 --workers 1", together=10)
     assert "plan: up to 10 episodes at once, on this machine; fewer than 11, because the limit of open" in answer.err

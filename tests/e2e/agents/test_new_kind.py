@@ -64,6 +64,7 @@ def resumed(tmp_path_factory: pytest.TempPathFactory) -> Resumed:
     return Resumed(halo, answer, steps)
 
 
+@pytest.mark.nightly
 def test_an_agent_does_the_tasks_and_resumes_in_the_middle_of_one(resumed: Resumed) -> None:
     assert resumed.answer.status == 0, resumed.answer.err
     assert resumed.steps_after_resuming == [1, 2]

@@ -166,6 +166,7 @@ def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, mac
     assert (halo.directory / "results/set.keep.txt").read_text().split() == ["acme__shapes-1"]
 
 
+@pytest.mark.nightly
 def test_only_instances_with_a_prediction_are_set_up(halo: CommandLine, machine: Machine) -> None:
     shapes = machine.shapes
     env = {"XDG_CACHE_HOME": str(halo.directory / "cache")}
@@ -200,6 +201,7 @@ def test_a_test_that_does_not_exist_is_the_records_fault(halo: CommandLine, mach
         assert first_line.endswith("which is never run; did you mean 'tests/test_shapes.py::test_long'?")
 
 
+@pytest.mark.nightly
 def test_a_failed_check_names_what_the_tests_lacked(halo: CommandLine, machine: Machine) -> None:
     shapes = machine.shapes
     offline = f"import errno, os\n{BUG.splitlines()[0]}\n    raise OSError(os.strerror(errno.ENETUNREACH))\n"
@@ -214,6 +216,7 @@ def test_a_failed_check_names_what_the_tests_lacked(halo: CommandLine, machine: 
     assert second.endswith("::test_units' did not run; the log says that these were not found: pint")
 
 
+@pytest.mark.nightly
 def test_predictions_keep_their_models_and_missing_ones_are_counted(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", *map(machine.shapes.record, (1, 2, 3)))
     halo.write("preds.jsonl", prediction("", 1), {**prediction("", 2), "model_name_or_path": "other"})
@@ -234,6 +237,7 @@ def test_a_record_of_ones_own_without_an_environment_asks_for_one(halo: CommandL
     assert "judge it in an environment of yours with --python ENV" in machine.run(halo, *SCORE).complaint
 
 
+@pytest.mark.nightly
 def test_common_mistakes_in_a_script_are_named(halo: CommandLine, machine: Machine) -> None:
     quiet = machine.shapes.record(2)
     quiet["eval_script"] = quiet["eval_script"].replace("-rA", "-q")
@@ -269,6 +273,7 @@ def test_a_run_is_compared_with_published_reports(halo: CommandLine, machine: Ma
     assert "has none of the repositories" in halo("benchmark", "compare", "r.json", "other").complaint
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machine: Machine, sandbox: str) -> None:
     halo.write("set.jsonl", machine.shapes.record())
@@ -294,6 +299,7 @@ def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machin
     assert "git ignores them: a.log" in sample["detail"]
 
 
+@pytest.mark.nightly
 def test_a_program_is_asked_for_a_change_unless_its_run_started_without(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record())
     (halo.directory / "ask.toml").write_text(ONE_QUESTION)
@@ -339,6 +345,7 @@ json.dump([prediction(patch) for patch in patches], open("preds.jsonl", "w"))
     assert (result["run"]["sandbox"]["tier"], result["outcomes"]) == ("confined", {"accepted": 1, "wrong_answer": 1})
 
 
+@pytest.mark.nightly
 def test_a_full_disk_is_one_line(halo: CommandLine, machine: Machine) -> None:
     if os.geteuid() != 0:
         pytest.skip("mounting a small disk takes root")

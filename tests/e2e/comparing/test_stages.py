@@ -73,6 +73,7 @@ def benchmark_and_compare(halo: CommandLine, engine: str) -> None:
     assert {"gpu_peak_memory_gb", "gpu_power_avg_w", "gpu_energy_wh"} <= halo.json("hardware.json")["hardware"].keys()
 
 
+@pytest.mark.nightly
 def test_with_scripted_models(halo: CommandLine) -> None:
     for model in ("raft/cycle_5_final", "raft/cycle_3_final", *(f"{stage}/final_model" for stage in STAGES)):
         halo.write(f"models/{model}", *({"problem_id": name, "text": PROGRAM} for name in ("algorithms", "strings")))

@@ -80,6 +80,7 @@ def test_the_last_cell_is_checked_before_the_first_runs(ready: CommandLine, old:
     assert not (ready.directory / "results").exists()
 
 
+@pytest.mark.nightly
 def test_from_python_a_changed_cell_runs_again(tmp_path: Path) -> None:
     asked: list[object] = []
     suite: dict[str, Any] = {

@@ -38,6 +38,7 @@ def start(halo: CommandLine, files: dict[str, str]) -> tuple[Path, dict[str, str
     return repository, {"VIRTUAL_ENV": str(halo.directory / "active"), "SHOP_TOKEN": TOKEN}
 
 
+@pytest.mark.nightly
 @needs("node")
 def test_each_commit_gets_its_own_runner_and_the_settings_that_were_asked_for(halo: CommandLine) -> None:
     front = {"web/package.json": '{"scripts": {"test": "node --test"}}', "web/menu.js": "module.exports = 1;\n"}

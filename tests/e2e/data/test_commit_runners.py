@@ -94,6 +94,7 @@ def test_tests_may_print_megabytes(halo: CommandLine) -> None:
     assert lines_of(problems / "problems.jsonl")[name]["repo_commit"]["tests_to_fix"] == ["one"]
 
 
+@pytest.mark.nightly
 def test_visible_tests_need_no_message_and_are_not_compared_with_hidden_ones(halo: CommandLine) -> None:
     repository = halo.directory / "project"
     define(repository, "Start", "zero")
@@ -129,6 +130,7 @@ def test_a_workspaces_package_is_tested_by_its_script_after_a_build(halo: Comman
     assert (outputs[0].startswith("exit status 0"), record["passed"]) == (True, True)
 
 
+@pytest.mark.nightly
 @needs("cmake")
 def test_cmake_builds_each_answer_and_keeps_its_own_list_of_tests(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"

@@ -169,6 +169,7 @@ def steady(made: Made, tmp_path: Path) -> Path:
     return tmp_path / "steady"
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("sandbox", ["strict", pytest.param("confined", marks=pytest.mark.nightly)])
 def test_an_agent_runs_the_old_tests_finds_no_answer_and_passes_with_its_own(
     made: Made, steady: Path, tmp_path: Path, sandbox: str
@@ -189,6 +190,7 @@ def test_an_answer_fails_if_it_breaks_an_old_test_or_loads_an_installed_copy(
         assert play(steady, made.ids["half"], [command], tmp_path)[1]["passed"] is False
 
 
+@pytest.mark.nightly
 def test_data_check_keeps_the_task(steady: Path, halo: CommandLine) -> None:
     answer = halo("data", "check", str(steady))
     assert (answer.status, "1 of 1 problem worth keeping" in answer.out) == (0, True), answer.out
@@ -233,6 +235,7 @@ def only_task(halo: CommandLine, *words: str, env: dict[str, str] | None = None)
     return halo.directory / "mine"
 
 
+@pytest.mark.nightly
 @needs("node")
 def test_a_test_command_gets_node_modules_without_the_installed_copy(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"

@@ -154,6 +154,7 @@ def test_an_environment_that_lacks_something_gets_one_line(made: Made, halo: Com
     assert "No module named 'absent'" in halo(*words, str(made.shop.environment)).complaint
 
 
+@pytest.mark.nightly
 @pytest.mark.skipif(shutil.which("git") is None, reason="needs git")
 def test_since_keeps_the_functions_whose_whole_body_is_newer(made: Made, halo: CommandLine) -> None:
     project = halo.directory / "project"

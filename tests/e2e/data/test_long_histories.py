@@ -68,6 +68,7 @@ def test_a_suite_whose_start_is_slow_runs_whole(halo: CommandLine, repository: P
     assert len(make(halo)[name]["tests_to_keep"]) == 160
 
 
+@pytest.mark.nightly
 def test_compare_lists_the_tests_that_every_model_failed(halo: CommandLine, repository: Path) -> None:
     commit(repository, "Start", {"app.py": "a = b = c = 0\n"})
     files = {"app.py": "a = b = c = 1\n", "test_app.py": suite(a="app.a, 'long ' * 999", b="app.b", c="app.c")}
@@ -104,6 +105,7 @@ def test_djangos_quick_start_finds_flaky_tests_and_loses_no_migration(halo: Comm
     assert "MIGRATE" not in tasks[plain]["test"]
 
 
+@pytest.mark.nightly
 @needs("uv")
 def test_old_commits_share_their_own_python_packages(halo: CommandLine, repository: Path, tmp_path: Path) -> None:
     with zipfile.ZipFile(tmp_path / "greeting-1.0-py3-none-any.whl", "w") as wheel:
@@ -151,6 +153,7 @@ def test_an_old_commit_gets_its_own_node_modules_without_running_scripts(halo: C
     assert play(halo.directory / "mine", name, ["node a.js && sed -i s/0/1/ a.js"], tmp_path)[1]["passed"]
 
 
+@pytest.mark.nightly
 @needs("redis-server")
 @pytest.mark.skipif(shutil.which("pg_ctlcluster") is None, reason="needs Debian's PostgreSQL")
 def test_each_run_of_the_tests_and_the_agent_get_databases_of_their_own(halo: CommandLine, tmp_path: Path) -> None:

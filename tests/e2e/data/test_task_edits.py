@@ -53,6 +53,7 @@ def edit(tasks: Path, *lines: str) -> None:
     (tasks / "task-edits.txt").write_text("\r\n".join(lines), encoding="utf-8-sig")
 
 
+@pytest.mark.nightly
 def test_a_pasted_line_updates_the_score_and_only_a_new_prompt_costs_an_episode(halo: CommandLine, tasks: Path) -> None:
     other, name = lines_of(tasks / "problems.jsonl")
     episodes = []
@@ -134,6 +135,7 @@ def test_edits_reach_all_results_without_the_model(halo: CommandLine, tasks: Pat
     assert hf.load_result(halo.directory / "all/a.json").passed == 2
 
 
+@pytest.mark.nightly
 def test_a_result_that_cannot_be_updated_does_not_hold_up_the_others(halo: CommandLine, tasks: Path) -> None:
     _, name = lines_of(tasks / "problems.jsonl")
     moved = shutil.copytree(tasks, halo.directory / "moved")

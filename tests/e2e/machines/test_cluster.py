@@ -283,6 +283,7 @@ def write_project(halo: CommandLine) -> tuple[str, ...]:
     return ("benchmark", "score", "samples.jsonl", "-p", "p.jsonl", "--k", "1", "-o", "r.json", "--cluster")
 
 
+@pytest.mark.nightly
 def test_a_server_judges_projects_once_its_owner_has_prepared_them(halo: CommandLine) -> None:
     score, there = write_project(halo), {"XDG_CACHE_HOME": str(halo.directory / "cache")}
     with judge_server(env=there) as (address, _):
@@ -371,6 +372,7 @@ def test_a_ray_cluster_judges_later_tries(halo: CommandLine, cluster: RayCluster
     assert_later_tries_go_on_from_the_first(halo, partial(cluster.halo, halo.directory), "auto")
 
 
+@pytest.mark.nightly
 def test_a_server_judges_the_patches_of_an_agent(halo: CommandLine) -> None:
     halo.write("p.jsonl", project("a", hidden=["check.py"]), project("b"))
     scripts = {

@@ -44,6 +44,7 @@ def run(halo: CommandLine, more_options: str = "") -> str:
     return answer.err
 
 
+@pytest.mark.nightly
 def test_a_result_names_the_gpu_and_its_layers(halo: CommandLine) -> None:
     run(halo)
     result = halo.json("r.json")

@@ -79,6 +79,7 @@ def test_results_comparisons_and_reports(halo: CommandLine, home: Path) -> None:
     assert "~/x and $VIRTUAL_ENV/lib" in text_of(out / "a.html")
 
 
+@pytest.mark.nightly
 def test_an_agents_trajectories(halo: CommandLine, home: Path) -> None:
     out, problems = home / "out", halo.write(f"{NAME}/projects.jsonl", project("a"))
     with serving(scripted({"[a]": [f"echo {home}/x {sys.prefix}/bin", FIX]}), context=40_000) as server:
@@ -87,6 +88,7 @@ def test_an_agents_trajectories(halo: CommandLine, home: Path) -> None:
     assert_public(out, "r.json", "r.html", "a-0.json")
 
 
+@pytest.mark.nightly
 def test_the_official_files_of_swe_bench(halo: CommandLine, home: Path) -> None:
     out, shapes = home / "out", Shapes.make(home / "clones")
     add_pytest(make_environment(home / "env"))

@@ -164,6 +164,7 @@ FAULTS = [
 ]
 
 
+@pytest.mark.nightly(after=2)
 @pytest.mark.parametrize(("tracker", "env"), FAULTS, ids=lambda one: one if isinstance(one, str) else "-".join(one))
 def test_a_tracker_that_fails_harms_nothing(tracked: Tracked, tracker: str, env: dict[str, str]) -> None:
     if find_spec(tracker) is None:

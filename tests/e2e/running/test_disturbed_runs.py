@@ -138,6 +138,7 @@ def test_a_disturbed_run_ends_with_the_undisturbed_verdicts(seed: int, halo: Com
     assert {line["problem_id"]: line["outcome"] for line in lines} == expected, [line["detail"] for line in lines]
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("event", ["stop", "clean-up"])
 def test_an_agent_is_not_shown_a_disturbed_command(event: str, halo: CommandLine, scratch: Path) -> None:
     require_sandbox()

@@ -103,6 +103,7 @@ def test_a_file_that_may_not_grow(ready: CommandLine) -> None:
     assert outcomes(ready, "x.samples.jsonl") == expected(30)
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize(
     "words", [(*SCORE, "x.json"), (*SCORE, "x.json", "--json"), ("data", "list"), ("--version",), ("--help",)]
 )
