@@ -16,6 +16,7 @@ from support.results.viewing import viewing
 pytestmark = pytest.mark.extended
 
 
+@pytest.mark.nightly
 def test_runs_are_searched_sorted_selected_and_ranked(browser: Any, tmp_path: Path) -> None:
     write_result(tmp_path / "coder-trial.json", [(1, 1)] * 3)
     for name, passed in {"coder-a": 1, "coder-b": 19, "coder-c": 8, "coder-d": 12, "coder-e": 2, "other": 5}.items():

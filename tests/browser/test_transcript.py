@@ -75,6 +75,7 @@ def test_hostile_markdown_stays_text_and_requests_nothing(browser: Any, address:
     page.check()
 
 
+@pytest.mark.nightly(after=1)
 def test_markdown_is_rendered_unless_the_raw_text_is_asked_for(browser: Any, address: str) -> None:
     page = Watched.opened(browser, f"{address}#problem=plans")
     step = page.tab.locator("#step-0-2")

@@ -50,6 +50,7 @@ def test_the_format_of_the_example_reads_its_file(halo: CommandLine, installed: 
     assert "Print 2 * 3 in C." in answer.out
 
 
+@pytest.mark.nightly
 @pytest.mark.skipif(shutil.which("gcc") is None, reason="gcc is not installed")
 def test_the_example_works(halo: CommandLine, installed: dict[str, str]) -> None:
     assert "overflow" in halo("data", "list", env=installed).out

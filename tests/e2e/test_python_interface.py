@@ -239,6 +239,7 @@ CELLS = [
 ]
 
 
+@pytest.mark.nightly
 def test_in_a_notebook(halo: CommandLine) -> None:
     pytest.importorskip("nbclient")
     notebooks = pytest.importorskip("nbformat")

@@ -21,6 +21,7 @@ pytestmark = [
 C_FAMILY = [case for case in (*CASES, *PROGRAMS) if case.problem.language in (Language.C, Language.CPP)]
 
 
+@pytest.mark.nightly(after=8)
 @pytest.mark.parametrize("case", telling(C_FAMILY))
 def test_verdict(case: JudgingCase, judges: Judges) -> None:
     language = case.problem.language

@@ -105,6 +105,7 @@ def cost(text: str, language: str, monkeypatch: pytest.MonkeyPatch) -> tuple[int
     return calls[0], travelled[0]
 
 
+@pytest.mark.nightly(after=20)
 @pytest.mark.parametrize("length", [3000, pytest.param(6000, marks=pytest.mark.nightly)])
 @pytest.mark.parametrize("prefix", ["", "int main() {\n", "```\n"])
 @pytest.mark.parametrize("unit", PATHOLOGICAL)

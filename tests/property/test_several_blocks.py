@@ -142,6 +142,7 @@ def test_examples_and_a_tiny_program_change_no_verdict(judges: Judges, language:
     assert [verdict.outcome for verdict in verdicts] == [Outcome.ACCEPTED, Outcome.COMPILE_ERROR], verdicts
 
 
+@pytest.mark.nightly(after=3)
 @pytest.mark.parametrize("language", PROGRAMS)
 def test_the_files_of_a_program_may_come_in_any_order(judges: Judges, language: Language) -> None:
     verifier, untested = judges.verifier(language, Limits()), request(language, "program")
@@ -277,6 +278,7 @@ def test_a_later_block_that_explains_the_library_breaks_nothing(
     assert verdict.passed, verdict.detail
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize(
     ("language", "first", "helper"),
     [
@@ -420,6 +422,7 @@ def test_the_includes_of_a_draft_fail_no_whole_program(judges: Judges, language:
     assert verdict.passed, verdict.detail
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize(("header_includes", "compiles"), [("", False), ("#include <string>\n", True)])
 def test_a_header_gets_no_includes_from_the_main_file(judges: Judges, header_includes: str, compiles: bool) -> None:
     blocks = (

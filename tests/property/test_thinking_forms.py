@@ -61,6 +61,7 @@ def verdicts(**options: Any) -> list[tuple[str, str]]:
     return [(line["outcome"], line["finish_reason"]) for line in lines]
 
 
+@pytest.mark.nightly
 @settings(max_examples=10)
 @given(st.lists(ANSWERS, min_size=1, max_size=4), st.data())
 def test_verdicts_agree(answers: list[Cut], data: st.DataObject) -> None:

@@ -64,6 +64,7 @@ def counting(build: Build, computed: list[int]) -> Build:
     return replace(build, load=load)
 
 
+@pytest.mark.nightly(after=1)
 @ENGINES
 @pytest.mark.parametrize("options", [LlamaOptions(slots=4), LlamaOptions(slots=4, kv_unified=True)], ids=["cpu", "gpu"])
 def test_a_prompt_is_computed_once_and_each_sample_adds_its_last_token(

@@ -89,6 +89,7 @@ def test_a_cache_that_grows_twice_computes_each_token_once(small_file: Path, wor
     assert sum(work.tokens) <= 1.05 * sum(reply.prompt_tokens + reply.n_tokens for reply in found)
 
 
+@pytest.mark.nightly
 def test_a_text_depends_neither_on_its_slots_nor_on_the_size_of_the_cache(small_file: Path) -> None:
     requests = asking_for([2300, 100, 1400, 700, 1900])
     fixed = replies(small_file, requests, replace(ONE_THREAD, slots=1, context=4096))

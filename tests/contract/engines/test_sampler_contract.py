@@ -314,6 +314,7 @@ def test_a_tiny_nucleus_is_greedy(opener: Opener) -> None:
     assert texts(drawn(opener(replace(SETTINGS, temperature=2.0, top_p=1e-6)), request)) == greedy
 
 
+@pytest.mark.nightly(after=6)
 @every_model
 @pytest.mark.parametrize("name", CONTROLS)
 def test_every_control_changes_the_answers_or_is_refused(opener: Opener, engine: str, name: str) -> None:

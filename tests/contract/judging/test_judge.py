@@ -211,6 +211,7 @@ def test_it_starts_again_in_a_fork(judge: Judge) -> None:
     assert judge(RIGHT, **TESTS).score == 1.0
 
 
+@pytest.mark.nightly
 def test_spawned_processes_get_the_same_verdicts() -> None:
     script = f"""
 import functools, multiprocessing

@@ -121,6 +121,7 @@ print("started")
     assert running(marker) == []
 
 
+@pytest.mark.nightly(after=1)
 def test_no_descriptor_is_leaked(fair_box: Box) -> None:
     fair_box.sh("true")
     before = sorted(os.listdir("/proc/self/fd"))
@@ -129,6 +130,7 @@ def test_no_descriptor_is_leaked(fair_box: Box) -> None:
     assert sorted(os.listdir("/proc/self/fd")) == before
 
 
+@pytest.mark.nightly(after=1)
 def test_eight_threads_side_by_side(fair_box: Box) -> None:
     def echo(number: int) -> tuple[int, Execution]:
         script = 'cat a; cat; echo "$0" >"/proc/self/fd/$1"; exit ' + str(number % 7)

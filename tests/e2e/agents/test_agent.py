@@ -55,6 +55,7 @@ def outputs(sample: Any) -> list[str]:
     return [one.get("output") for step in sample["episode"]["steps"] for one in step.get("calls", ())]
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize(("form", "sandbox"), [("tools", "strict"), ("text", "confined")])
 def test_an_agent_solves_the_example(halo: CommandLine, form: str, sandbox: str) -> None:
     edits = r"s/items\[\(.*++\)\]/items[(\1) % RING_CAPACITY]/; s/ring->count--;/& ring->first %= RING_CAPACITY;/"

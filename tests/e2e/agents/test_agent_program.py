@@ -124,6 +124,7 @@ def test_each_ending_is_named_and_the_patch_is_judged_anyway(halo: CommandLine) 
     assert all(one["outcome"] == "judge_error" for one in samples(halo).values())
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_a_program_finds_no_network_no_key_no_tests_and_no_other_bridge(
     halo: CommandLine, tmp_path: Path, sandbox: str

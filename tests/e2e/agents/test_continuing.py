@@ -63,6 +63,7 @@ def assert_same_runs(halo: CommandLine) -> None:
     assert untimed(halo.json("r.json")) == untimed(halo.json("whole.json"))
 
 
+@pytest.mark.nightly
 def test_a_finished_run_continues_as_if_it_had_had_the_higher_limit(halo: CommandLine) -> None:
     with serving(scripted(SCRIPTS), context=40_000) as server:
         run = (*RUN, "-m", server.url)

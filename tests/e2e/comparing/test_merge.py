@@ -50,6 +50,7 @@ def test_ten_shards_give_the_result_of_one_run(judged: CommandLine) -> None:
     assert answer.status == 0, answer.err
 
 
+@pytest.mark.nightly
 def test_a_merged_result_is_that_of_the_whole_command(judged: CommandLine) -> None:
     assert judged("benchmark", "merge", "results", "-o", "resumed.json").status == 0
     samples = (judged.directory / "resumed.samples.jsonl").read_bytes()

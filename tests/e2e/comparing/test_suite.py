@@ -45,6 +45,7 @@ def ready(halo: CommandLine) -> CommandLine:
     return halo
 
 
+@pytest.mark.nightly
 def test_a_cell_that_fails_stops_no_other_and_only_what_is_missing_runs_later(ready: CommandLine) -> None:
     (ready.directory / "weak.jsonl").write_text("broken")
     answer = ready("benchmark", "suite", "s.toml")

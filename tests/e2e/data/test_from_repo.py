@@ -180,6 +180,7 @@ def test_since_keeps_the_functions_whose_whole_body_is_newer(made: Made, halo: C
     assert {str(file.relative_to(tree)) for file in tree.rglob("*") if file.is_file()} == {*FILES, ".gitignore"}
 
 
+@pytest.mark.nightly
 def test_a_set_without_problems_is_known_as_such(made: Made, halo: CommandLine) -> None:
     tests = b"import a\ndef test_f():\n    a.f()\n"
     write_files(halo.directory / "project", {"a.py": b'def f():\n    """F."""\n    return 1\n', "test_a.py": tests})
@@ -249,6 +250,7 @@ def test_broken():
 }
 
 
+@pytest.mark.nightly
 def test_a_prompt_has_the_inherited_docstring_and_the_exceptions_that_tests_expect(
     made: Made, halo: CommandLine
 ) -> None:

@@ -24,6 +24,7 @@ def elsewhere(directory: Path, *arguments: str) -> subprocess.CompletedProcess[s
     )
 
 
+@pytest.mark.nightly
 def test_results_are_compared_and_reported(halo: CommandLine) -> None:
     halo.write("set.jsonl", *({"id": name, "prompt": "1", "language": "python", "tests": "assert x"} for name in "ab"))
     for name, value in (("old", 0), ("new", 1)):

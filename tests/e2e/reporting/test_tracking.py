@@ -79,6 +79,7 @@ def tracked(halo: CommandLine) -> Tracked:
     return Tracked(halo)
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("tracker", TRACKERS)
 def test_a_result_is_logged_once(tracked: Tracked, tracker: str) -> None:
     answer = tracked.run("--track", tracker)
@@ -126,6 +127,7 @@ def test_no_key_is_written_anywhere(tracked: Tracked, tracker: str) -> None:
     assert not [path for path in files if HIDDEN.encode() in path.read_bytes()]
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("tracker", TRACKERS)
 def test_json_is_alone_on_standard_output(tracked: Tracked, tracker: str) -> None:
     answer = tracked.run("--track", tracker, "--json")
@@ -203,6 +205,7 @@ def test_score(tracked: Tracked) -> None:
     assert run["settings"]["samples_file/name"] == "mine.jsonl"
 
 
+@pytest.mark.nightly
 def test_a_folder_named_like_a_tracker_is_not_taken_for_it(tracked: Tracked) -> None:
     pytest.importorskip("tensorboard", exc_type=ImportError)
     (tracked.halo.directory / "tensorboard.py").write_text("raise SystemExit('not this one')")

@@ -80,6 +80,7 @@ def test_samples_that_change(many: CommandLine, change: str) -> None:
         assert "sha256" in answer.complaint or "not JSON" in answer.complaint
 
 
+@pytest.mark.nightly
 def test_samples_that_are_being_written(many: CommandLine) -> None:
     many.write("samples.jsonl", *(sample(number) for number in range(100_000)))
     with (many.directory / "samples.jsonl").open("a", buffering=1) as file:

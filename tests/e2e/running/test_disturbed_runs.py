@@ -107,7 +107,7 @@ def disturb(job: psutil.Process, scratch: Path, draw: random.Random) -> None:
         signal_each(family(job)[:: draw.choice([1, -1])], signal.SIGTERM, pause_s=draw.choice([0, 0.001, 0.01]))
 
 
-@pytest.mark.nightly(after=4)
+@pytest.mark.nightly(after=2)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 200))
 def test_a_disturbed_run_ends_with_the_undisturbed_verdicts(seed: int, halo: CommandLine, scratch: Path) -> None:
     draw, tier = random.Random(seed), (Tier.STRICT, Tier.CONFINED)[seed % 2]

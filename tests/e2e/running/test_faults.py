@@ -183,6 +183,7 @@ def test_a_tmp_that_is_read_only(elsewhere: CommandLine) -> None:
     assert outcomes(elsewhere, "x.samples.jsonl") == expected(12)
 
 
+@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("option", [(), ("--unsafe",)])
 def test_tmpdir_leads_nowhere(ready: CommandLine, option: tuple[str, ...]) -> None:
     answer = ready(*SCORE, "x.json", *option, env={"TMPDIR": "/nowhere/at/all"})

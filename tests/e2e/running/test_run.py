@@ -262,6 +262,7 @@ def _command_line(pid: int) -> bytes:
     return b""
 
 
+@pytest.mark.nightly
 def test_only_some_problems(ready: CommandLine) -> None:
     """Samples are those of the whole set's run; ids that are wrong leave nothing behind."""
     (ready.directory / "some.ids").write_text("hello\n")

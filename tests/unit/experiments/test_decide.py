@@ -844,7 +844,7 @@ def test_the_caveats_of_a_part_do_not_show_the_home_directory(monkeypatch: pytes
     run(model=BAD)
     monkeypatch.setenv("HOME", os.getcwd())
     part = StoredResult("bad", load_results([os.path.abspath("r.json")]).results[0], Path("x.json"), 0).result(IDS, 1)
-    assert part.warnings[0].startswith("in the whole of ~/r.json, ")
+    assert part.caveats[0].what.startswith("in the whole of ~/r.json, ")
     assert os.getcwd() not in part.model_dump_json()
 
 

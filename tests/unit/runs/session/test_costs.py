@@ -207,6 +207,7 @@ def test_the_plan_has_a_likely_range_and_the_source_of_its_prices() -> None:
     assert "$3 in and $15 out for a million tokens (the service's prices)" in text
 
 
+@pytest.mark.nightly
 def test_a_decision_has_one_limit_and_a_price_for_each_model() -> None:
     write_problems(map(str, range(20)))
     cheap, dear = Service(), Service()
@@ -219,6 +220,7 @@ def test_a_decision_has_one_limit_and_a_price_for_each_model() -> None:
     assert (len(cheap.bill), len(dear.bill)) == (20, 5)
 
 
+@pytest.mark.nightly
 def test_a_suite_has_one_limit_and_its_local_models_are_free() -> None:
     with serving(service := Service()) as server:
         paid = {"model": server.url, "concurrency": 1, **PRICES}  # so that the last money goes to the first sample

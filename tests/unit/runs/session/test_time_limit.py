@@ -173,7 +173,7 @@ def test_answers_after_a_slow_one_are_exported(monkeypatch: pytest.MonkeyPatch) 
     assert len(read_lines("sft.jsonl")) == 19
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_model_that_fails_does_not_narrow_the_ranking_of_the_others() -> None:
     def act(number: int, body: Body) -> Act:
         has_no_credit = body["model"] == "c" and name_in(body) not in ORDER[:6]
@@ -237,7 +237,7 @@ def test_a_slow_model_gets_more_of_the_time_and_the_same_problems(stored: int, m
     assert len(turns) < 25
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_suite_ranks_at_its_limit_and_the_next_command_repeats_no_answer() -> None:
     stalls = [ORDER[7]]
     with serving(model(fails=ORDER)) as bad, serving(model(stalls)) as good:
