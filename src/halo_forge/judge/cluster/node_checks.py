@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 
 from halo_forge.errors import JudgeError, ToolchainError, quote
-from halo_forge.tasks.function.origins import commit_origin
+from halo_forge.tasks.function.origins import without_known_packages
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Problem
 
@@ -17,15 +16,7 @@ def check_installed_packages(tasks: Tasks, problems: Iterable[Problem]) -> None:
     The user installs those packages, so the node's tool versions do not show whether it has them. A missing package
     directory proves nothing, since a project may have no dependencies. So we run two problems' reference solutions.
     """
-    problems_by_origin: dict[tuple[str, str], list[Problem]] = {}
-    for problem in problems:
-        if problem.fault is None and problem.project is not None and (commit := problem.project.commit) is not None:
-            for ecosystem in commit.ecosystems:
-                problems_by_origin.setdefault((commit.origin, ecosystem), []).append(problem)
-    for (key, ecosystem), origin_problems in problems_by_origin.items():
-        origin = commit_origin(key)
-        if origin is not None and all(map(os.path.isdir, origin.installed.get(ecosystem, ()))):
-            continue
+    for ecosystem, origin_problems in without_known_packages(problems):
         for problem in (origin_problems[0], origin_problems[-1]):
             try:
                 tasks.of(problem).check(problem)

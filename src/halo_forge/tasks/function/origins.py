@@ -118,6 +118,20 @@ def commit_origin(key: str) -> CommitOrigin | None:
     return _load(("commits", key), lambda **stored: CommitOrigin(**upgraded_commit_origin(stored, _ANY_ECOSYSTEMS)))
 
 
+def without_known_packages(problems: Iterable[Problem]) -> Iterator[tuple[str, list[Problem]]]:
+    """Each ecosystem whose packages are not known to be installed here, with one repository's tasks that need them."""
+    problems_by_origin: dict[tuple[str, str], list[Problem]] = {}
+    for problem in problems:
+        if problem.fault is None and problem.project is not None and (commit := problem.project.commit) is not None:
+            for ecosystem in commit.ecosystems:
+                problems_by_origin.setdefault((commit.origin, ecosystem), []).append(problem)
+
+    for (key, ecosystem), origin_problems in problems_by_origin.items():
+        origin = commit_origin(key)
+        if origin is None or not all(map(os.path.isdir, origin.installed.get(ecosystem, ()))):
+            yield ecosystem, origin_problems
+
+
 def environment_of(problems: Iterable[Problem]) -> str | None:
     """The environment with which the problems from a repository were created; ``None`` if there are no such problems.
 
