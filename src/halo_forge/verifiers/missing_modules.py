@@ -43,7 +43,11 @@ def may_lack_package(problem: Problem, error: str) -> bool:
 
 def is_real_package(module: str, problems: Iterable[Problem]) -> bool:
     """Whether a module is known to exist. Models also invent modules, and that is their own failure."""
+    return module in _COMMON_PACKAGES or is_imported_by(module, problems)
+
+
+def is_imported_by(module: str, problems: Iterable[Problem]) -> bool:
     name = rf"{re.escape(module)}\b"
     statement = re.compile(rf"^[ \t]*(?:from {name}\S* import\b|import (?:[\w., ]+, ?)?{name})", re.MULTILINE)
     texts = (text for problem in problems for text in (problem.prompt, problem.tests, problem.solution))
-    return module in _COMMON_PACKAGES or any(statement.search(text) for text in texts if text)
+    return any(statement.search(text) for text in texts if text)

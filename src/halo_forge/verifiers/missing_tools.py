@@ -13,7 +13,7 @@ from halo_forge.answers.extract import extract_program
 from halo_forge.answers.lexer import CSHARP
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.types.verdict import ErrorCause
-from halo_forge.verifiers.missing_modules import is_real_package, missing_module
+from halo_forge.verifiers.missing_modules import is_imported_by, is_real_package, missing_module
 from halo_forge.verifiers.verdict import no_verdict
 
 _FIRST_CSHARP_ERROR = re.compile(r"\berror CS\d{4}: (.*)")
@@ -38,12 +38,16 @@ _NEWER_CSHARP = {
 }
 
 
-def excused(problem: Problem, sample: Sample, verdict: Verdict) -> Verdict:
-    """The verdict, or a judge error in place of a failure that other tools might turn into a pass."""
+def excused(problem: Problem, sample: Sample, verdict: Verdict, *, is_published: bool = False) -> Verdict:
+    """The verdict, or a judge error in place of a failure that other tools might turn into a pass.
+
+    The harness of a published set has only the packages that its problems use, so another import fails there too.
+    """
     if verdict.score != 0 or sample.episode is not None:  # an agent can try out what the machine has
         return verdict
 
-    if (module := missing_module(problem, verdict)) is not None and is_real_package(module, [problem]):
+    is_allowed = is_imported_by if is_published else is_real_package
+    if (module := missing_module(problem, verdict)) is not None and is_allowed(module, [problem]):
         cause = ErrorCause.MISSING_PACKAGE
         why = f"the module {module} is not installed; repeat the run with --python ENV, an environment that has it"
     elif (feature := _newer_csharp(problem, sample, verdict)) is not None:

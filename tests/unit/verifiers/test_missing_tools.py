@@ -98,3 +98,8 @@ def test_valid_csharp_that_mcs_refuses_has_no_verdict(mcs: Verifier, statement: 
 )
 def test_an_ordinary_compile_error_is_a_failure(mcs: Verifier, statement: str) -> None:
     assert cause_of(mcs, statement) is None
+
+
+def test_a_published_set_provides_only_the_packages_of_its_problems() -> None:
+    assert excused(PYTHON, SAMPLE, lacks("scipy"), is_published=True) == lacks("scipy")
+    assert excused(PYTHON, SAMPLE, lacks("shapely"), is_published=True).cause is ErrorCause.MISSING_PACKAGE

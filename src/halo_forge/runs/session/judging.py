@@ -372,6 +372,7 @@ def judge_all(
         work.history,
         screened=None if judging.screener is None else judging.screener.marked,
         excuses_missing_tools=judging.excuses_missing_tools,
+        is_published=not judging.problems.is_own,
     )
     keeping = contextlib.nullcontext() if counts.running is None else storing(counts.running, store, counts)
     try:

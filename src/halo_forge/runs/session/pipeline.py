@@ -67,6 +67,7 @@ class Pipeline:
         history: the earlier tries of a sample, in a run with several tries.
         screened: gives a problem its `Problem.fault`, if that is found only when its first sample is judged.
         excuses_missing_tools: see `RunPolicy`.
+        is_published: whether the problems are those of a named set; see `excused`.
     """
 
     verifier: Verifier
@@ -79,6 +80,7 @@ class Pipeline:
     history: Callable[[Sample], tuple[Turn, ...]] | None = None
     screened: Callable[[Problem], Problem] | None = None
     excuses_missing_tools: bool = True
+    is_published: bool = False
     _queue: queue.Queue[GeneratedSample] = field(default_factory=lambda: queue.Queue(_QUEUE_SIZE), init=False)
     _generating: threading.Event = field(default_factory=threading.Event, init=False)
     _error: BaseException | None = field(default=None, init=False)  # stops all threads
@@ -194,7 +196,8 @@ class Pipeline:
             earlier_verdict = None if digest is None else self.store.find_verdict(digest)
             if earlier_verdict is None:
                 verdict = replace(judge(self.verifier, problem, sample), program=digest, same_as=None)
-                verdict = excused(problem, sample, verdict) if self.excuses_missing_tools else verdict
+                if self.excuses_missing_tools:
+                    verdict = excused(problem, sample, verdict, is_published=self.is_published)
             else:
                 wall_s = time.monotonic() - start_s
                 verdict = replace(earlier_verdict, index=sample.index, wall_s=wall_s, same_as=earlier_verdict.index)
