@@ -73,19 +73,23 @@ class NotJudged(Check):
     def __init__(self) -> None:
         super().__init__()
         self._reasons: Counter[str] = Counter()
+        self._of_answers: set[str] = set()  # these reasons cause the range, so they are named first
 
     def note_unscored(self, judged: Judged) -> None:
         self.affected.add(judged.sample)
         reason = judged.verdict.detail.strip().partition("\n")[0][:_MAX_REASON_CHARS]
         if reason in self._reasons or len(self._reasons) < _MAX_REASONS:
             self._reasons[reason] += 1
+            if judged.verdict.cause is not None and judged.verdict.cause.depends_on_answer:
+                self._of_answers.add(reason)
 
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if unscored := run.result.unscored:
             what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes such samples"
             what += _range_suffix(run.result) or ("" if run.result.missing else _worst_case_suffix(run))
             advice = "their lines in the file of samples say why"
-            if reason := min(self._reasons, key=lambda reason: (-self._reasons[reason], reason), default=""):
+            reasons = self._of_answers or self._reasons
+            if reason := min(reasons, key=lambda reason: (-self._reasons[reason], reason), default=""):
                 count = "one" if self._reasons[reason] == 1 else self._reasons[reason]
                 advice = f"the reason for {count} of them: {reason.rstrip('.')}"
             yield Caveat("not_judged", what, advice, len(self.affected.problems) or None, unscored)
@@ -95,7 +99,11 @@ def _range_suffix(result: Result) -> str:
     if (extremes := result.pass_at_k_range.get(1)) is None:
         return ""
     no_score = ", so there is NO SINGLE SCORE" if result.has_only_range else ""
-    return f"; pass@1 is between {extremes[0]:.1%} if they all failed and {extremes[1]:.1%} if all passed{no_score}"
+    low, high = extremes
+    if (lost := sum((result.lost or {}).values())) and lost < result.unscored:
+        those = pluralise(lost, "sample")
+        return f"; pass@1 is between {low:.1%} and {high:.1%}, depending on {those} of usable problems{no_score}"
+    return f"; pass@1 is between {low:.1%} if they all failed and {high:.1%} if all passed{no_score}"
 
 
 def _worst_case_suffix(run: JudgedRun) -> str:
