@@ -16,7 +16,9 @@ from halo_forge.types import Language, Limits, Problem, Sample
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.compiled import CompiledVerifier
 from halo_forge.verifiers.forgery import with_comparisons_inverted
+from halo_forge.verifiers.languages import c
 from halo_forge.verifiers.registry import TOOLCHAINS
+from halo_forge.verifiers.undefined_values import PATTERN_FLAG, guard_flags
 from halo_forge.verifiers.verdict import judge
 from support.judge.judging import Judges, read_answer
 
@@ -37,6 +39,14 @@ ANSWERS: dict[str, tuple[str, dict[str, Any]]] = {
         "int bit(int n) { volatile char all[9000000]; all[n] = n % 2; return all[n]; }\n"
         "int odd(int n) { for (int i = 0; i < 999999; i++) bit(i); return bit(n); }",
         {},
+    ),
+    "c-main_on_the_same_line": (
+        '#include <stdio.h>\nint one(void) { return 1; } int main() { printf("%d\\n", one()); }',
+        {"tests": None, "expected_output": "1\n"},
+    ),
+    "c-missing_on_the_same_line": (
+        "int one(void) { return 1; } int odd(int n) { if (n % 2) return one(); } void unused(void) {}",
+        {"outcome": FAILS, "detail": "missing return"},
     ),
     "cpp-missing": ("bool odd(int n) { if (n % 2) return true; }", {"outcome": FAILS, "detail": "missing return"}),
     "cpp-path_not_taken": ("bool odd(int n) { if (n >= 0) return n % 2; }", {}),
@@ -93,6 +103,11 @@ def test_the_judges_code_causes_no_warning(language: Language, own_flags: str, v
 )
 def test_other_code_is_not_taken_for_a_constant_comparison(language: Language, code: str) -> None:
     assert with_comparisons_inverted(code, language, ()) == code
+
+
+@pytest.mark.parametrize(("arrays", "is_filled"), [("int a[900];", True), ("int a[900], b[900];", False)])
+def test_several_small_arrays_count_as_a_large_one(arrays: str, is_filled: bool) -> None:
+    assert (PATTERN_FLAG in guard_flags(c.GCC, f"struct S {{ {arrays} }};")) is is_filled
 
 
 RIGHT = "def double(n): return 2 * n\n"

@@ -7,16 +7,17 @@
 
 These flags are no part of a run's `compile_flags`, and precompiled headers do not depend on them.
 
-Limits: memory from ``malloc`` or ``new`` gets no pattern, and neither does a program with a large array.
+Limits: memory from ``malloc`` or ``new`` gets no pattern, and neither does a program with large arrays.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from signal import SIGILL
 
+from halo_forge._util.text import end_of_brackets
 from halo_forge.answers.declarations import declarations
 from halo_forge.answers.lexer import C_FAMILY
 from halo_forge.sandbox.base import Command
@@ -24,7 +25,7 @@ from halo_forge.types import Execution, Language
 from halo_forge.verifiers.toolchain import CompiledLanguage
 
 PATTERN_FLAG = "-ftrivial-auto-var-init=pattern"  # since GCC 12
-MISSING_RETURN = "missing return: a function has reached its end without returning a value"
+MISSING_RETURN = "missing return: a function has reached its end without a value, which matters if that is used"
 _TRAP_FLAGS = ("-fsanitize=return", "-fsanitize-undefined-trap-on-error")  # a trap needs no library
 _TRAP_SIGNALS = (SIGILL, 5)  # on x86, and SIGTRAP on Arm
 _TRAP_NOTE = "note: a missing return ends a C++ program with this signal"
@@ -36,6 +37,7 @@ _LARGE_ARRAY = re.compile(
     r"(?:[^;(){}]{0,200},[\s*]*+)?\w++\s*+\[(?!\s*+\d{0,3}+\s*+\](?!\s*+\[))|\b(?:array|bitset)\s*+<",
     re.M,
 )
+_SMALL_SIZE, _MAX_FILLED_ITEMS = re.compile(r"\[\s*+(\d{1,3})\s*+\]"), 999  # one struct may have many small arrays
 _FUNCTION = re.compile(
     r"\s*+(?:(?:static|extern|inline)\s++)*+(?P<type>\w[\w\s*]*?)\b(?P<name>\w++)\s*+\(.*\)\s*+", re.S
 )
@@ -57,7 +59,9 @@ def guard_flags(spec: CompiledLanguage, source: str) -> tuple[str, ...]:
 
     has_sanitizer = any(flag.startswith("-fsanitize=") for flag in spec.flags)  # a trap would replace its messages
     traps = _TRAP_FLAGS if spec.language is Language.CPP and not has_sanitizer else ()
-    return traps if _LARGE_ARRAY.search(C_FAMILY.mask_literals(source)) else (*traps, PATTERN_FLAG)
+    code = C_FAMILY.mask_literals(source)
+    has_many_items = _LARGE_ARRAY.search(code) or sum(map(int, _SMALL_SIZE.findall(code))) > _MAX_FILLED_ITEMS
+    return traps if has_many_items else (*traps, PATTERN_FLAG)
 
 
 def with_made_up_returns(spec: CompiledLanguage, source: str) -> str:
@@ -67,16 +71,28 @@ def with_made_up_returns(spec: CompiledLanguage, source: str) -> str:
 
     pieces: list[str] = []
     copied_to = 0
-    for item in declarations(source, C_FAMILY):
-        function, code = _FUNCTION.fullmatch(item.head), C_FAMILY.mask_literals(item.text).rstrip()
-        if function is None or function["name"] == "main" or function["type"].split()[-1] == "void":
+    for head, body, end in _blocks(source):
+        function = _FUNCTION.fullmatch(head)
+        if function is None or re.search(r"\bmain\b", head) or function["type"].split()[-1] == "void":
             continue
-        if code.endswith("}") and not _LAST_RETURN.search(code):
-            end, result_type = item.start + len(code) - 1, " ".join(function["type"].split())
+        if not _LAST_RETURN.search(body):
+            result_type = " ".join(function["type"].split())
             statement = _MADE_UP_RETURN.format(type=result_type, note=MISSING_RETURN, variable=_SECOND_RUN)
             pieces += source[copied_to:end], statement
             copied_to = end
     return "".join(pieces) + source[copied_to:]
+
+
+def _blocks(source: str) -> Iterator[tuple[str, str, int]]:
+    """The head and the code of each block at the top level, and the position of its closing brace."""
+    for item in declarations(source, C_FAMILY):  # one item has all functions that share a line
+        code, end = C_FAMILY.mask_literals(item.text), 0
+        while item.is_complete and (start := code.find("{", end)) >= 0:
+            head = code[end:start] if end or ";" in item.head else item.head
+            if (closed := end_of_brackets(code, "{}", start)) is None:
+                break
+            end = closed
+            yield head.rpartition(";")[2], code[start:end], item.start + end - 1
 
 
 def run_guarded(language: Language, command: Command, run: Callable[[Command], Execution]) -> Execution:

@@ -64,6 +64,7 @@ def test_a_statement_that_may_be_needed_stays(code: str) -> None:
         ("", "import my_module\nassert my_module.f(1) == 1\n"),
         ("import pandas as pd\n", "data = pd.Series([1])\nprint(f(data))\n"),
         ("from matplotlib import pyplot as plt\n", "plt.plot([f(1)])\nplt.show()\n"),
+        ("import matplotlib\n", "def main():\n    matplotlib.plot(f(1))\nif __name__ == '__main__':\n    main()\n"),
         ("from hypothesis import given, strategies\n", "@given(strategies.integers())\ndef test_f(n):\n    f(n)\n"),
     ],
 )

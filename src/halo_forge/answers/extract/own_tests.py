@@ -88,7 +88,9 @@ def _provided_by_test(
             decorators = [part.func if isinstance(part, ast.Call) else part for part in node.decorator_list]
             registers_itself = any(not _names_in(decorator) <= imported for decorator in decorators)
             tries_out = "print" in names or any(isinstance(part, ast.Assert) for part in ast.walk(node))
-            is_test = node.name.lower().startswith("test") or "pytest" in names or tries_out
+            is_test = (
+                node.name.lower().startswith(("test", "main", "demo", "example")) or "pytest" in names or tries_out
+            )
             return {node.name} if is_test and not registers_itself else None
         case ast.If(test=ast.Compare(left=ast.Name("__name__"), ops=[ast.Eq()]), orelse=[]):
             return set()  # the problem's tests import the answer, so this never runs
