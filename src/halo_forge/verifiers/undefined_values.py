@@ -16,13 +16,16 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from signal import SIGILL
+from typing import TYPE_CHECKING
 
 from halo_forge._util.text import end_of_brackets
 from halo_forge.answers.declarations import declarations
 from halo_forge.answers.lexer import C_FAMILY
-from halo_forge.sandbox.base import Command
 from halo_forge.types import Execution, Language
-from halo_forge.verifiers.toolchain import CompiledLanguage
+
+if TYPE_CHECKING:  # reports import this module, also on systems that have no sandbox
+    from halo_forge.sandbox.base import Command
+    from halo_forge.verifiers.toolchain import CompiledLanguage
 
 PATTERN_FLAG = "-ftrivial-auto-var-init=pattern"  # since GCC 12
 MISSING_RETURN = "missing return: a function has reached its end without a value, which matters if that is used"
