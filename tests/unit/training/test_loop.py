@@ -767,7 +767,8 @@ def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
     stored = PLAN.identity()
     stored["settings"].pop("prompt_revision", None)
     place.plan.write_text(json.dumps(stored))
-    assert stored_defaults(place) == StoredDefaults(PLAN.revision, 1, False, None, frozenset(PLAN.train))
+    train, held_out = frozenset(PLAN.train), frozenset((*PLAN.dev, *PLAN.test))
+    assert stored_defaults(place) == StoredDefaults(PLAN.revision, 1, False, None, train, held_out=held_out)
     first, second = (replace(PLAN, settings=RunSettings(prompt_revision=number)) for number in (1, 2))
     with pytest.raises(StoreError, match="prompt_revision: 1 there, 2 now"):
         check_resumable(place, second, knows_base=True)
