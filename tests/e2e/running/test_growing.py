@@ -42,6 +42,11 @@ def samples(halo: CommandLine, name: str) -> dict[tuple[str, int], dict[str, Any
     return {key: {k: v for k, v in line.items() if k not in TIMES} for key, line in found.items()}
 
 
+def answers(halo: CommandLine, name: str) -> set[tuple[object, ...]]:
+    """What stays of each sample when it gets the verdict of today's judge."""
+    return {(*key, line["text"], line.get("seed"), line["outcome"]) for key, line in samples(halo, name).items()}
+
+
 def result(halo: CommandLine, name: str, answer: Answer) -> Any:
     """The result of a command that has to have ended well, without times."""
     assert answer.status == 0, answer.err
@@ -65,17 +70,17 @@ def result(halo: CommandLine, name: str, answer: Answer) -> Any:
 def test_runs_of_the_first_format_go_on(
     old: CommandLine, name: str, options: tuple[str, ...], outcomes: dict[str, int]
 ) -> None:
-    there = samples(old, name)
+    there = answers(old, name)
     assert 0 < len(there) < 8
     answer = old(*RUN, *options, "--output", f"{name}.json")
     assert result(old, name, answer)["outcomes"] == outcomes
-    assert there.items() <= samples(old, name).items()
+    assert there <= answers(old, name)
 
 
 def test_a_scored_file_of_the_first_format_goes_on(old: CommandLine) -> None:
-    there = samples(old, "scored")
+    there = answers(old, "scored")
     assert result(old, "scored", old(*SCORE, "--output", "scored.json"))["outcomes"] == ONE_OF_THREE
-    assert there.items() <= samples(old, "scored").items()
+    assert there <= answers(old, "scored")
 
 
 def test_more_samples_and_more_problems_are_added(old: CommandLine) -> None:
