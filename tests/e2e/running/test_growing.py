@@ -43,8 +43,10 @@ def samples(halo: CommandLine, name: str) -> dict[tuple[str, int], dict[str, Any
 
 
 def answers(halo: CommandLine, name: str) -> set[tuple[object, ...]]:
-    """What stays of each sample when it gets the verdict of today's judge."""
-    return {(*key, line["text"], line.get("seed"), line["outcome"]) for key, line in samples(halo, name).items()}
+    """The stored answers, without their verdicts. Those that the command does not count wait for today's judge."""
+    files = [file for file in (f"{name}.samples.jsonl", f"{name}.generated.jsonl") if (halo.directory / file).exists()]
+    lines = (line for file in files for line in halo.lines(file))
+    return {(line["problem_id"], line["index"], line["text"], line.get("seed")) for line in lines}
 
 
 def result(halo: CommandLine, name: str, answer: Answer) -> Any:
@@ -71,7 +73,7 @@ def test_runs_of_the_first_format_go_on(
     old: CommandLine, name: str, options: tuple[str, ...], outcomes: dict[str, int]
 ) -> None:
     there = answers(old, name)
-    assert 0 < len(there) < 8
+    assert 0 < len(samples(old, name)) < 8
     answer = old(*RUN, *options, "--output", f"{name}.json")
     assert result(old, name, answer)["outcomes"] == outcomes
     assert there <= answers(old, name)
