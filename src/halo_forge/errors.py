@@ -93,8 +93,8 @@ class WriteFailed(StoreError):
     """The system has refused to write a file, such as on a full disk."""
 
 
-class JudgedDifferently(StoreError):
-    """The stored run differs only in its judging settings, so it can be resumed with ``--rejudge``."""
+class OtherWeights(StoreError):
+    """The stored run has the answers of a local model whose files have changed since."""
 
 
 class TrainingError(HaloForgeError):

@@ -23,8 +23,10 @@ from halo_forge.report.content.caveat_text import lines_of
 from halo_forge.report.notebook import open_display
 from halo_forge.results import load_results
 from halo_forge.results.caveats.finding import caveats_of
+from halo_forge.results.revisions import have_different_judges
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, execute_in_child
+from halo_forge.runs.current_verdicts import with_one_judge
 from halo_forge.runs.fields import Settings, expand_user_path, parse_ks, parse_metrics
 from halo_forge.runs.spec import RunSettings, RunSpec, SampleFileSettings
 from halo_forge.training.exporting.spec import DataExport, ExportSettings, ExportSpec
@@ -52,7 +54,7 @@ def run(
 
     Args:
         model: any value of ``--model``, or a function from chat messages to a text. The function is called in this
-            thread. A run of a function can only be resumed if `model_name` is given.
+            thread. An unfinished run of it is resumed if `model_name` is given, and a finished one is repeated.
         prompts: the name or the file of a problem set, or its problems as dicts.
         dry_run: only check the run, and return its plan (docs/reference/dry-run.md).
 
@@ -141,7 +143,15 @@ def compare(
             require=require,
             margin=margin,
             tries=tries,
+            judge_again=_with_one_judge,
         )
+
+
+def _with_one_judge(results: Sequence[Result]) -> list[Result]:
+    if not have_different_judges(results):
+        return list(results)
+    with _open_listener() as listener:
+        return with_one_judge(results, listener, threading.Event())
 
 
 @signatures.like_decide(DecideSettings)

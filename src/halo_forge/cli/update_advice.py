@@ -8,7 +8,6 @@ from pathlib import Path
 
 from halo_forge.cli.terminal import err, suggest
 from halo_forge.errors import (
-    JudgedDifferently,
     ModelError,
     StoreError,
     ToolchainError,
@@ -38,9 +37,9 @@ def advising_update(output: str | Path, *, rejudges: bool) -> Iterator[None]:
     """If a run is refused for its model or its program, say how to judge the answers at `output` without them."""
     try:
         yield
-    except (ModelError, ToolchainError, StoreError) as error:
+    except (ModelError, ToolchainError, StoreError):
         with suppress(UserError):  # there may be no results yet
-            results = [] if isinstance(error, JudgedDifferently) else load_results([str(output)]).results
+            results = load_results([str(output)]).results
             if rejudges and results and not Path(output).is_dir():
                 command = f"{update_command(results, program())} --rejudge"
                 suggest(err(), "judge the stored answers without a model", command)

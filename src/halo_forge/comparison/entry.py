@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import product
 
@@ -38,6 +38,7 @@ def compare(
     require: str | None = None,
     margin: float | None = None,
     tries: int = 1,
+    judge_again: Callable[[Sequence[Result]], list[Result]] = list,
 ) -> Comparison | Leaderboard:
     """Compare two or more results. Results on several benchmarks give a table of models by benchmarks.
 
@@ -49,6 +50,7 @@ def compare(
         require: ``no-worse``, ``better`` or ``equivalent``; the outcome is the comparison's `gate`.
         margin: for `require`, in percentage points.
         tries: compare the rates after this many tries, instead of pass@k.
+        judge_again: gives the results the verdicts of one judge, where it can. `force` does without it.
 
     Raises:
         UserError: a file is no result, there are fewer than two, or they are not comparable.
@@ -56,7 +58,7 @@ def compare(
     rule = Rule.of(require, margin)
     results, notes = gather(sources, is_gate=rule is not None)
     comparison = tabulate(
-        results,
+        results if force else judge_again(results),
         baseline=baseline,
         ks=ks,
         metrics=metrics,

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import threading
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -22,11 +22,11 @@ from halo_forge.errors import (
 from halo_forge.experiments.check import CheckedRuns
 from halo_forge.experiments.contenders import SampledModel
 from halo_forge.experiments.stage_spec import RoundSpec
+from halo_forge.experiments.stored_cells import EarlierWeights, complete_line
 from halo_forge.experiments.suite_file import Suite
 from halo_forge.models.function import ModelFunction
-from halo_forge.models.registry import SERVER
 from halo_forge.results.reading.find import load_results
-from halo_forge.results.revisions import has_other_revision, other_revision
+from halo_forge.results.revisions import other_revision
 from halo_forge.results.schema import Result
 from halo_forge.runs.session.costs import remaining_limit
 from halo_forge.runs.session.outputs import write_file
@@ -34,7 +34,6 @@ from halo_forge.runs.session.publish import track_result
 from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.updating import UpdateSpec
-from halo_forge.store import RunFiles
 from halo_forge.store.order import MIN_PROBLEMS
 from halo_forge.types.events import (
     Event,
@@ -64,6 +63,7 @@ class Cells:
         cancel: threading.Event,
     ) -> None:
         self._suite, self._specs, self._checked, self._listener, self._cancel = suite, specs, checked, listener, cancel
+        self._earlier = EarlierWeights(listener)
         self._models: dict[Cell, SampledModel] = {}
         self._results: dict[Cell, Result] = {}
         self._failures: dict[Cell, str] = {}
@@ -71,15 +71,18 @@ class Cells:
 
     def keep(self, cell: Cell) -> bool:
         """Take a cell's stored result, if that is complete. Verdicts of another judge are replaced first."""
-        if (stored := self._checked.kept[title_of(*cell)]) is None:
+        found = self._checked.stored[title_of(*cell)]
+        if found.other_weights is not None:
+            self._set_aside(cell, f"its server has other weights now: {found.other_weights}")
+        if (stored := found.result) is None:
             return False
 
-        if has_other_revision(stored) and RunFiles.of(Path(stored.path)).samples.exists():
+        if found.needs_verdicts:
             self._models[cell] = self._model(cell, UpdateSpec)  # its server may be gone, or have another model now
             self.run(cell)
             return True
 
-        self._listener(Note(f"{self._heading(cell)}: complete{_unchecked_server_remark(stored)}"))
+        self._listener(Note(f"{self._heading(cell)}: complete{found.remark}"))
         track_result(stored, self._specs[cell].track, self._listener, self._cancel)  # a tracker may have failed
         self._results[cell] = stored
         return True
@@ -163,7 +166,12 @@ class Cells:
                 shown.add(key)
             forward(event)
 
-        return SampledModel(title, spec, listen, self._cancel, self._checked.earlier[title], (), kind=kind)
+        move = partial(self._set_aside, cell, "its files have changed")
+        return SampledModel(title, spec, listen, self._cancel, self._checked.earlier[title], kind=kind, set_aside=move)
+
+    def _set_aside(self, cell: Cell, why: str) -> None:
+        output = Path(str(self._specs[cell].output))
+        self._earlier.set_aside(output, f"{title_of(*cell)} is measured anew, because {why}")
 
     def _fail(self, cell: Cell, why: str) -> None:
         self._failures[cell] = why
@@ -182,11 +190,6 @@ def title_of(model: str, benchmark: str) -> str:
     return f"{model} on {benchmark!r}" if "on" in benchmark.split() else f"{model} on {benchmark}"
 
 
-def _unchecked_server_remark(result: Result) -> str:
-    """A hint for a skipped cell. Most servers' weights are not checked, as users load one model at a time."""
-    return "; if its server has other weights now, add --fresh" if result.run_record.model.engine == SERVER else ""
-
-
 def _with_engine_errors(function: ModelFunction) -> ModelFunction:
     """Wrap a model function so that its exceptions become `EngineError`, which fails only its own cell."""
 
@@ -202,7 +205,3 @@ def _with_engine_errors(function: ModelFunction) -> ModelFunction:
 def _record_as_complete(suite: Suite, spec: RunSpec, inputs_hash: str) -> None:
     file = suite.folder / COMPLETE_CELLS_FILE
     write_file(file, complete_line(spec, inputs_hash) + (file.read_bytes() if file.exists() else b""))
-
-
-def complete_line(spec: RunSpec, inputs_hash: str) -> bytes:
-    return hashlib.sha256(inputs_hash.encode() + Path(str(spec.output)).read_bytes()).hexdigest().encode() + b"\n"

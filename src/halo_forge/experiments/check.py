@@ -13,6 +13,7 @@ from pathlib import Path
 
 from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.experiments.contenders import earlier_runs
+from halo_forge.experiments.stored_cells import StoredCell
 from halo_forge.experiments.suite_file import within
 from halo_forge.models.registry import find_model
 from halo_forge.models.remote.connecting.address import as_url
@@ -68,13 +69,13 @@ class CheckRequest:
         specs: the runs by title. Each spec has its ``output`` set.
         alpha: the significance level at which two of the models will be compared.
         dry_run: if true, also open the engines and query the servers, but build no environment.
-        kept_result: given a run, its judge and its digest, the stored result for which it is skipped, if any.
+        read_cell: for a suite; given a run, its judge and its digest, says what becomes of its stored run.
     """
 
     specs: Mapping[str, RunSpec]
     alpha: float
     dry_run: bool
-    kept_result: Callable[[ModelRequest, Judging, str], Result | None] | None = None
+    read_cell: Callable[[ModelRequest, Judging, str], StoredCell] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +85,13 @@ class CheckedRuns:
     plan: DryRun
     digests: dict[str, str]
     judges: dict[str, JSONObject]  # for each title, what the run would record about its judge
-    kept: dict[str, Result | None]  # for each title, its `CheckRequest.kept_result`
+    stored: dict[str, StoredCell]  # for each title, what `CheckRequest.read_cell` has said
     earlier: dict[str, list[RunFiles]]  # for each title of a suite, the runs elsewhere that may have its samples
+
+    @property
+    def kept(self) -> dict[str, Result | None]:
+        """For each title, the stored result for which its model is not asked."""
+        return {title: cell.result for title, cell in self.stored.items()}
 
 
 def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
@@ -106,7 +112,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     for title, spec in specs.items():
         key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
-    digests, judges, runs, kept_results = {}, {}, {}, {}
+    digests, judges, runs, stored = {}, {}, {}, {}
     earlier: dict[str, list[RunFiles]] = {title: [] for title in specs}
     notes: list[str] = []
     precisions: dict[Path, list[Precision]] = {}  # by the folder of the results, of which each benchmark has one
@@ -127,8 +133,11 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     asked = ModelRequest.of(spec, chosen, ignore)
                     asked.check(judging)
                     digests[title] = _digest(spec, judging, asked.settings().sampling.to_json())
-                    kept = None if request.kept_result is None else request.kept_result(asked, judging, digests[title])
-                    if request.kept_result is not None and kept is None and not (spec.fresh or callable(spec.model)):
+                    cell = request.read_cell(asked, judging, digests[title]) if request.read_cell else StoredCell()
+                    if cell.other_weights is not None:  # plan the new run
+                        asked = ModelRequest.of(spec.model_copy(update={"fresh": True}), chosen, ignore)
+                    kept = cell.result
+                    if request.read_cell is not None and kept is None and not (spec.fresh or callable(spec.model)):
                         earlier[title] = _runs_to_reuse(asked, judging.problems)
                     problems = judging.problems if kept is None else _measured(judging.problems, kept)
                     planner = Planner(asked)
@@ -140,11 +149,11 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     else:
                         run = planner.plan(problems)
                 runs[title] = replace(run, title=title)
-                judges[title], kept_results[title] = judging.identity(), kept
+                judges[title], stored[title] = judging.identity(), cell
                 precision = workload.precision(chosen.problems.name, request.alpha)
                 precisions.setdefault(output.parent, []).append(precision)
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())), tuple(notes))
-    return CheckedRuns(plan, digests, judges, kept_results, earlier)
+    return CheckedRuns(plan, digests, judges, stored, earlier)
 
 
 def _runs_to_reuse(request: ModelRequest, problems: ProblemSet) -> list[RunFiles]:

@@ -12,7 +12,7 @@ import shutil
 import statistics
 import threading
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -22,7 +22,7 @@ from halo_forge._util.privacy import without_home
 from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.comparison.limited_episodes import limited_counts, longest_conversation
 from halo_forge.comparison.lost_samples import lost_counts
-from halo_forge.errors import JudgedDifferently, StoreError, UserError, WriteFailed, quote, quote_path
+from halo_forge.errors import OtherWeights, StoreError, UserError, WriteFailed, quote, quote_path
 from halo_forge.experiments.stage_spec import StageSpec
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems import ProblemSet
@@ -32,7 +32,7 @@ from halo_forge.results.schema import Intervals, ProblemCount, Result, SampleCou
 from halo_forge.runs.child import execute_in_child
 from halo_forge.runs.from_model.model_request import ModelRequest
 from halo_forge.runs.resuming.resume import start_over, stored_source
-from halo_forge.runs.resuming.reuse import is_asked_alike, is_judged_alike
+from halo_forge.runs.resuming.reuse import is_asked_alike
 from halo_forge.runs.resuming.stored_run import StoredRun
 from halo_forge.runs.session.inputs import ChosenProblems, id_file
 from halo_forge.runs.session.outputs import safe_name, write_file
@@ -61,6 +61,7 @@ class SampledModel:
         earlier: runs that may have the same model and settings. The samples of the first that does are reused.
         max_cost, max_time: what is left of the limits for the next stage.
         kind: the class of the settings that each run gets.
+        set_aside: moves a stored run of other weights away. Without it, such a run is refused.
     """
 
     name: str
@@ -68,12 +69,11 @@ class SampledModel:
     listener: Listener
     cancel: threading.Event
     earlier: Sequence[RunFiles]
-    problems: Sequence[Problem]  # those of all stages
     max_cost: float | None = None
     max_time: float | None = None
     kind: type[RunSpec] = StageSpec
+    set_aside: Callable[[], None] | None = None
     _has_started: bool = field(default=False, init=False)  # whether a stage has come as far as sampling and judging
-    _is_copy: bool = field(default=False, init=False)
 
     def start_over(self) -> None:
         """Apply ``--fresh`` now. The run's record, even an empty one, keeps a resumed decision from copying a run."""
@@ -90,9 +90,14 @@ class SampledModel:
         """Run one stage, whose settings differ from `spec` by `changes`."""
         settings = self.spec.given() | {"max_cost": self.max_cost} | changes
         if self._has_started:
-            execute = self._resume_with_current_verdicts if self._is_copy else self._execute
-            return execute(settings | _LATER_STAGE_OVERRIDES)
-        return self._reuse_earlier_run(settings) or self._execute(settings)
+            return self._execute(settings | _LATER_STAGE_OVERRIDES)
+        try:
+            return self._reuse_earlier_run(settings) or self._execute(settings)
+        except OtherWeights:
+            if self.set_aside is None:
+                raise
+        self.set_aside()
+        return self._execute(settings)
 
     def _reuse_earlier_run(self, settings: dict[str, Any]) -> Result | None:
         """Resume a copy of the first earlier run that fits; ``None`` if none does, or the model has a run already."""
@@ -106,9 +111,9 @@ class SampledModel:
                 _copy_run(earlier, own)
                 if self.spec.max_cost is not None or earlier.spending.exists():
                     write_file(own.spending, b"")  # another command has paid for these samples
-                if self.spec.rejudge or self._has_other_tests(own):
+                if self.spec.rejudge:
                     _discard_verdicts(own)
-                result = self._resume_with_current_verdicts(settings)
+                result = self._execute(settings | {"rejudge": False})  # that would accept a server's other weights
             except BaseException as error:
                 if self._has_started:  # the copy fits, and may have new samples
                     raise
@@ -120,21 +125,9 @@ class SampledModel:
                 why = "is of another server, has other weights or settings, or is damaged"
                 self.listener(Note(f"note: {original} {why}, and is not used"))
             else:
-                self._is_copy = True
                 self.listener(Note(f"note: the samples of {original} are used"))
                 return result
         return None
-
-    def _has_other_tests(self, copy: RunFiles) -> bool:
-        """Later stages count too, because a resumed decision no longer knows that its run is a copy."""
-        stored = stored_record(copy).problems
-        return not all(is_judged_alike(problem, stored) for problem in self.problems)
-
-    def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
-        """Resume the run. Judge its answers again if its verdicts came from other settings."""
-        with suppress(JudgedDifferently):
-            return self._execute(settings | {"rejudge": False})  # rejudging would accept a server's other weights
-        return self._execute(settings | {"rejudge": True})
 
     def _execute(self, settings: dict[str, Any]) -> Result:
         return execute_in_child(self.kind(**settings), self._forward_event, self.cancel)
@@ -150,6 +143,9 @@ class SampledModel:
 
 def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFiles]:
     """The runs of this model at the default paths of ``benchmark run`` and of other decisions, the largest first."""
+    if callable(spec.model):  # nothing shows that it is the same function
+        return []
+
     paths = sorted(Path("results").glob(f"decide-*-{safe_name(problems.name)}/{name}.json"))
     is_named_after_program = spec.agent_program is not None and not spec.model_name
     program = f" in {read_program(str(spec.agent_program)).name}" if is_named_after_program else ""
@@ -165,12 +161,12 @@ def earlier_runs(name: str, spec: RunSpec, problems: ProblemSet) -> list[RunFile
             identity = stored_record(run)
             set_name = str(identity.problems.name)  # the pattern also matches longer names
             is_of_set = safe_name(set_name) == safe_name(problems.name)
-            if is_of_set and run.samples.is_file() and _has_same_prompts(run, identity, spec, problems):
+            if is_of_set and run.samples.is_file() and _has_usable_prompts(run, identity, spec, problems):
                 runs.append(run)
     return sorted(runs, key=lambda run: -run.samples.stat().st_size)
 
 
-def _has_same_prompts(run: RunFiles, identity: RunRecord, spec: RunSpec, problems: ProblemSet) -> bool:
+def _has_usable_prompts(run: RunFiles, identity: RunRecord, spec: RunSpec, problems: ProblemSet) -> bool:
     """Resuming a copy checks everything else, but only the prompts of the first look."""
     stored = StoredRun.open(run, identity, problems, spec).problems
     had_tests = {line.get("id") for line in intact_lines(run.problems, decode_line) if line.get("tests")}
@@ -181,7 +177,8 @@ def _has_same_prompts(run: RunFiles, identity: RunRecord, spec: RunSpec, problem
             spec, ChosenProblems(problems, problems, shard=None, shard_settings=ShardRecord()), ignore
         )
         asked = request.prompt_digests(problems, identity)
-    return all(is_asked_alike(problem, asked.get(problem.id), stored, had_tests) for problem in problems.problems)
+    others = sum(not is_asked_alike(problem, asked.get(problem.id), stored, had_tests) for problem in problems.problems)
+    return not others or (bool(stored.asked) and 2 * others <= len(stored.asked))  # a copy asks for those again
 
 
 def _name_in_run(result: Path, name: str) -> str:

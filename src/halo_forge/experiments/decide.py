@@ -12,6 +12,7 @@ import hashlib
 import os
 import threading
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -40,6 +41,7 @@ from halo_forge.experiments.check import CheckRequest, check_in_child
 from halo_forge.experiments.contenders import SampledModel, StoredResult, earlier_runs
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.base import is_url
+from halo_forge.models.messages import as_object
 from halo_forge.models.registry import find_model
 from halo_forge.problems import ProblemSet
 from halo_forge.report.content.agent_text import is_agent
@@ -55,9 +57,11 @@ from halo_forge.results.revisions import (
 )
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
+from halo_forge.runs.current_verdicts import with_current_judge
 from halo_forge.runs.estimates.precision import half_width, least_precise, smallest_difference
 from halo_forge.runs.fields import SCRIPTED, path_or_rows
 from halo_forge.runs.from_model.agent import agent_solver
+from halo_forge.runs.from_model.model_request import FUNCTION_IS_ASKED_AGAIN
 from halo_forge.runs.from_model.opening_notes import announce_shared_keys
 from halo_forge.runs.resuming.earlier_settings import name_for_files, stored_default_limit
 from halo_forge.runs.resuming.resume import stored_gap_limit, stored_prompt_revision
@@ -123,6 +127,11 @@ def decide(
         set_aside(design.folder / DECISION_FILE)
         for model in sampled:
             model.start_over()
+    elif (functions := [side for side in sampled if callable(side.spec.model)]) and _is_repeated(design, settings):
+        listener(Note(FUNCTION_IS_ASKED_AGAIN))
+        for model in functions:
+            model.start_over()
+        set_aside(design.folder / DECISION_FILE)
 
     evidence: list[Evidence] = []
     is_out_of_time = False
@@ -161,6 +170,14 @@ def decide(
     if design.page is not None:
         write_comparison_page(design.page, comparison, listener)
     return decision
+
+
+def _is_repeated(design: _Design, settings: DecideSettings) -> bool:
+    """Whether the folder has a decision that ran to its end, and the user has not asked for its stored answers."""
+    with suppress(OSError, ValueError):
+        decision = as_object(as_object(read_document(design.folder / DECISION_FILE)).get("decision"))
+        return not (settings.rejudge or decision.get("ended_at_time_limit"))
+    return False
 
 
 def _results_at(
@@ -267,6 +284,8 @@ def _prepare(
             RunSpec(**entry.given(), header=own) if isinstance(entry, RunSpec) else entry
             for entry, own in zip(entries, headers, strict=True)
         ]
+    if not dry_run:
+        entries = [with_current_judge(one, listener, cancel) if isinstance(one, Result) else one for one in entries]
     spec = next((entry for entry in entries if isinstance(entry, RunSpec)), None)
     if spec is None:
         raise UserError("both models are results, so nothing is left to sample; compare them with benchmark compare")
@@ -302,7 +321,7 @@ def _prepare(
                 changes["max_tokens"] = limit
             run = RunSpec(**entry.given() | changes)
             earlier, on_event = earlier_runs(name, run, problem_set), without_events(listener, Planned, Finished)
-            sides.append(SampledModel(name, run, on_event, cancel, earlier, problem_set.problems))
+            sides.append(SampledModel(name, run, on_event, cancel, earlier))
     if lost := len(problem_set.problems) - len(problems):
         listener(Note(f"note: {pluralise(lost, 'problem')} left out, which cannot be judged or which the result lacks"))
 

@@ -1,59 +1,50 @@
 """Runs a suite: every model on every benchmark, each an ordinary run in a process of its own.
 
 A cell is one model on one benchmark. All cells are validated before the first one runs, without loading a model. A
-cell that is complete and unchanged is skipped, so its model is not loaded and its server may be down.
+cell that is complete and unchanged is skipped, so its model is not loaded and its server may be down
+(`halo_forge.experiments.stored_cells`).
 """
 
 from __future__ import annotations
 
 import contextlib
-import json
 import math
 import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 
-from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard, leaderboard
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.errors import (
-    ModelError,
     ResultFileError,
     SuiteFailed,
+    UserError,
     pluralise,
 )
-from halo_forge.experiments.cells import NO_TIME_FOR_A_SCORE, Cell, Cells, complete_line, title_of
+from halo_forge.experiments.cells import NO_TIME_FOR_A_SCORE, Cell, Cells, title_of
 from halo_forge.experiments.check import CheckedRuns, CheckRequest, check_in_child
 from halo_forge.experiments.rounds import in_rounds
+from halo_forge.experiments.stored_cells import CellReader
 from halo_forge.experiments.suite_file import Suite, within
-from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
-from halo_forge.results.reading.companion_files import has_its_verdicts
-from halo_forge.results.reading.find import load_results, unfinished_run
-from halo_forge.results.revisions import has_other_revision, outdated_prompt_revision
+from halo_forge.models.remote.connecting.address import Address
+from halo_forge.results.revisions import outdated_prompt_revision
 from halo_forge.results.schema import Result
 from halo_forge.runs.estimates.precision import ALPHA
 from halo_forge.runs.fields import parse_metrics
-from halo_forge.runs.from_model.model_request import ModelRequest
 from halo_forge.runs.from_model.opening_notes import announce_shared_keys, kept_revision_note
 from halo_forge.runs.resuming.resume import start_over
-from halo_forge.runs.resuming.reuse import run_differences
 from halo_forge.runs.session.costs import total_text
-from halo_forge.runs.session.judging import Judging
-from halo_forge.runs.session.outputs import page_output, path_of, run_outputs, sample_results_output
+from halo_forge.runs.session.outputs import page_output, path_of, run_outputs
 from halo_forge.runs.session.publish import write_comparison_page
 from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import is_locked
 from halo_forge.store.identity import started_run
-from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, head_matches, set_aside
-from halo_forge.store.record import RunRecord
 from halo_forge.types.events import Listener, Planned, waiting
 from halo_forge.types.plan import DryRun
-from halo_forge.version import __version__
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,9 +159,19 @@ def _check(
     model_pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     alpha = ALPHA / model_pairs  # the strictest level of Holm's correction for comparing every pair
     titled = {title_of(*cell): spec for cell, spec in specs.items()}
-    request = CheckRequest(titled, alpha, dry_run, partial(_kept_result, suite.folder))
+    request = CheckRequest(titled, alpha, dry_run, CellReader(suite.folder, _addresses(specs), dry_run))
     with waiting(listener, f"checking {pluralise(len(specs), 'run')}"), within(suite.origin):
         return check_in_child(request, listener, cancel)
+
+
+def _addresses(specs: Mapping[Cell, RunSpec]) -> dict[str, Address]:
+    """The server of each model that has one."""
+    addresses = {}
+    for (model, _), spec in specs.items():
+        with contextlib.suppress(UserError):  # the check reports it, with the cell's title
+            if not callable(spec.model) and (address := spec.source_of(str(spec.model)).address) is not None:
+                addresses[model] = address
+    return addresses
 
 
 def _by_row_name(suite: Suite, results: Mapping[Cell, Result]) -> dict[Cell, Result]:
@@ -203,67 +204,3 @@ def _table(results: Mapping[Cell, Result], specs: list[RunSpec]) -> Leaderboard:
     metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
     # All cells share their settings. If unjudged problems still make them incomparable, the table says so.
     return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
-
-
-def _kept_result(folder: Path, request: ModelRequest, judging: Judging, inputs_hash: str) -> Result | None:
-    """The stored result of a cell that is skipped, because it is complete with these inputs; otherwise ``None``."""
-    spec = request.spec
-    if spec.fresh or spec.rejudge or spec.retry_refused:
-        return None
-    if spec.results_jsonl and not sample_results_output(spec, Path(str(spec.output))).path.exists():
-        return None
-    if unfinished_run(str(spec.output)) is not None:  # a stopped --rejudge leaves the earlier result in place
-        return None
-    if _has_other_weights(request):  # its run says so
-        return None
-    with contextlib.suppress(OSError, ResultFileError, IndexError):
-        is_recorded = complete_line(spec, inputs_hash) in (folder / COMPLETE_CELLS_FILE).read_bytes()
-        result = load_results([str(spec.output)]).results[0]
-        if has_other_revision(result) and result.max_tries > 1 and request.files.samples.exists():
-            return None  # new verdicts decide which later tries the model is asked for
-        if is_recorded or _fits_from_other_release(result, request, judging):
-            # Without its samples, a run could not be resumed.
-            return result if not request.files.samples.exists() or has_its_verdicts(result) else None
-    return None
-
-
-def _has_other_weights(request: ModelRequest) -> bool:
-    """Whether Ollama or LM Studio now lists other weights for a cell. Users name a cell to keep it in spite of that."""
-    address, stored = request.source.address, request.stored_run().model.fingerprint
-    if not (stored and address and address.local_service and address.model):
-        return False
-    if request.name not in (address.model, address.with_model(address.model.removesuffix(":latest"))):
-        return False
-    from halo_forge.models.remote.discovery.local_models import models_at  # the HTTP client is slow to import
-
-    try:
-        models = models_at(address, request.source.recipients[0].credentials)
-    except ModelError:  # the server of a complete cell may be down
-        return False
-    listed = (model.weights for model in models if model.is_named(address.model))
-    return any(compare_fingerprints(stored, weights).match is Match.OTHER for weights in listed)
-
-
-def _fits_from_other_release(result: Result, request: ModelRequest, judging: Judging) -> bool:
-    """Whether another release has finished this cell with a server, which may be gone. Its digest can't be repeated."""
-    run = result.run_record
-    is_of_this_version = run.halo_forge == __version__ and result.verdict_digests is not None
-    is_of_this_release = is_of_this_version and not has_other_revision(result)
-    if is_of_this_release or (address := request.source.address) is None:  # a local model's run is simply resumed
-        return False
-    if result.total_missing or result.total_unscored:
-        return False
-
-    spec, counts = request.spec, result.problems or {}
-    url, _, model = (run.model.source or "").partition("#")
-    assumed = request.assumed_settings(run, judging).to_json()
-    now = RunRecord.of(without_home(json.loads(encode_document(assumed))))  # as a result would have it
-    problems = {problem.hash: problem.group for problem in judging.problems.problems}
-    return (
-        url.startswith(address.base)
-        and address.model in (None, model)
-        and {count.hash: count.group for count in counts.values()} == problems
-        and (run.samples, run.tries, run.feedback) == (now.samples, now.tries, now.feedback)
-        and spec.prices == (result.cost.prices if result.cost and not result.cost.price_source else None)
-        and not run_differences(run, now)
-    )

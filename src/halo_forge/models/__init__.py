@@ -17,8 +17,8 @@ OFFERED = """
     llamacpp.program llamacpp.prompts messages packages preview prompts.chat_template prompts.fim prompts.prompt_style
     prompts.prompt_tokenizer prompts.prompting prompts.token_healing registry remote.connecting.address
     remote.connecting.credentials remote.discovery.fingerprint remote.discovery.local_models
-    remote.discovery.model_names remote.keys remote.services request_pool spending token_limit transformers.adapters
-    transformers.describe transformers.load transformers.save transformers.sizing transformers.slots
-    weights.adapter_caveats weights.description weights.directories weights.gguf weights.hub weights.hub_gguf wire.chat
-    wire.served wire.served.base wire.served.chat wire.served.reading
+    remote.discovery.model_names remote.discovery.served_now remote.keys remote.services request_pool spending
+    token_limit transformers.adapters transformers.describe transformers.load transformers.save transformers.sizing
+    transformers.slots weights.adapter_caveats weights.description weights.directories weights.gguf weights.hub
+    weights.hub_gguf weights.trainer_log wire.chat wire.served wire.served.base wire.served.chat wire.served.reading
 """

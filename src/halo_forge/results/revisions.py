@@ -25,6 +25,7 @@ from halo_forge.version import (
     PROGRAM_PROMPT_REVISION,
     PROMPT_REVISION,
     UNRECORDED_REVISION,
+    equivalent_revision,
 )
 
 MIXED_REVISIONS, OTHER_REVISION = "mixed_revisions", "other_revision"  # kinds of caveat
@@ -39,10 +40,14 @@ def outdated_prompt_revision(run: RunRecord) -> int | None:
 
 
 def revisions_of(result: Result) -> tuple[int, ...]:
-    """The revisions of the judge that gave a result's verdicts; empty if it has none, or is another tool's result."""
-    if not result.judge_revisions and result.total and result.run_record.is_ours:
+    """The revisions of the judge that gave a result's verdicts; empty if it has none, or is another tool's result.
+
+    A later revision stands in for one that judges the result's languages in the same way.
+    """
+    run = result.run_record
+    if not result.judge_revisions and result.total and run.is_ours:
         return (UNRECORDED_REVISION,)
-    return result.judge_revisions
+    return tuple(sorted({equivalent_revision(revision, run.problems.languages) for revision in result.judge_revisions}))
 
 
 def has_other_revision(result: Result) -> bool:
@@ -56,11 +61,6 @@ def describe_judges(result: Result) -> str:
         "an earlier release's judge" if revision == UNRECORDED_REVISION else f"revision {revision} of the judge"
         for revision in revisions_of(result)
     )
-
-
-def rejudging_option(result: Result) -> str:
-    """The option that makes the result's original command judge all samples again."""
-    return "--rejudge" if result.run_record.is_generated else "--fresh"
 
 
 def have_different_judges(results: Sequence[Result]) -> bool:
@@ -91,13 +91,11 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     samples = _samples_file(result)
     if samples is None:
         return "its samples were not found, so measure it again with this installation"
-    condition = ", if that was benchmark run" if result.run_record.is_generated else ""  # a training has no --rejudge
-    repeat = f"repeat its command with {rejudging_option(result)}{condition}"
+    condition = ", unless that was a training" if result.run_record.is_generated else ""  # which keeps its verdicts
+    repeat = f"repeat its command{condition}"
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument(result, compared)
     arguments = [samples, "--prompts", prompts, *judging_options(result), "--output", output]
-    if os.path.exists(output):  # `benchmark score` would resume it, and keep verdicts that may be outdated too
-        arguments.append("--fresh")
     # `benchmark score` knows only the first try, judges every sample of the file, and gives no shard to merge.
     gives_other_result = result.max_tries > 1 or _has_other_samples(result, samples) or bool(result.run_record.shard)
     if gives_other_result or not all(map(str.isprintable, arguments)):
@@ -110,10 +108,10 @@ def _update_arguments(result: Result) -> list[str] | None:
     """Those of ``benchmark update``, if that finds the stored run and its problems. It keeps all other figures."""
     run, stem = result.run_record, result.path.removesuffix(".json")
     has_run = all(os.path.isfile(stem + ending) for ending in (".run.json", _SAMPLES))
-    is_part = result.max_tries > 1 or run.looks or run.part_of or os.path.exists(f"{stem}.phase")
+    is_part = run.looks or run.part_of or os.path.exists(f"{stem}.phase")
     if not has_run or is_part or (prompts := _prompts_argument(result, ())) == "SET":
         return None
-    arguments = [result.path, "--rejudge"]
+    arguments = [result.path]
     arguments += ["--prompts", prompts] if is_loader(prompts) else []  # a stored name does not make it run
     arguments += ["--python", "ENV"] if run.packages else []
     return arguments if all(map(str.isprintable, arguments)) else None

@@ -10,10 +10,10 @@
 """
 
 OFFERED = """
-    child dry_run estimates.episode_estimates estimates.planning estimates.precision execute fields from_model.agent
-    from_model.episodes from_model.learned from_model.model_plan from_model.model_request from_model.opening_notes
-    from_model.overlay from_model.solvers merge policy resuming.digests resuming.earlier_settings
-    resuming.earlier_versions resuming.resume resuming.reuse resuming.stored_run session.costs session.dependencies
-    session.failing_references session.inputs session.judging session.outputs session.publish session.stubs
-    session.time_limit spec updating
+    child current_verdicts dry_run estimates.episode_estimates estimates.planning estimates.precision execute fields
+    from_model.agent from_model.episodes from_model.learned from_model.model_plan from_model.model_request
+    from_model.opening_notes from_model.overlay from_model.solvers merge policy resuming.digests
+    resuming.earlier_settings resuming.earlier_versions resuming.resume resuming.reuse resuming.stored_run session.costs
+    session.dependencies session.failing_references session.inputs session.judging session.outputs session.publish
+    session.stubs session.time_limit spec updating
 """

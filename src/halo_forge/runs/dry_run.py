@@ -79,7 +79,7 @@ def _plan(
     planner: Planner, judging: Judging, *, downloads: Sequence[Download] = (), warnings: Sequence[str | None] = ()
 ) -> tuple[RunPlan, Workload]:
     problems = judging.problems
-    run = planner.plan(problems)
+    run = replace(planner, judging=judging).plan(problems)
     run = with_downloads(replace(run, warnings=(*run.warnings, *filter(None, warnings))), list(downloads))
     return _add_judging_set_up(run, problems.problems, planner.request.spec, judging), planner.workload(problems)
 
@@ -95,7 +95,7 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
         resumption.check()
         problems = [problem for problem in judging.problems.problems if problem.id in counts]
         judgeable = {problem.id: counts[problem.id] for problem in problems if problem.fault is None}
-        run = source.plan(judgeable, keeps_verdicts=not (resumption.starts_over or resumption.rejudges))
+        run = source.plan(judgeable, resumption.kept_work().judged)
         return _add_judging_set_up(run, problems, spec, judging)
 
 

@@ -135,7 +135,7 @@ def _work_of_model(
         try:
             model = stack.enter_context(open_model(request, listener, cancel))
         except ModelError as error:
-            if not needs_no_server(request):
+            if not needs_no_server(request, judging):
                 raise
             request.check(judging)
             listener(Note.warning(f"only the stored answers are judged, because the model can't be used: {error}"))

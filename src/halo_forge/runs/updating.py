@@ -1,4 +1,4 @@
-"""Judges a run's stored answers again without its model or its agent program, as after an edit of its tasks.
+"""Judges a run's stored answers again without its model or its agent program, as after an edit of its tests.
 
 The result keeps the stored description of the model, so it is never taken for that of another one.
 """
@@ -13,7 +13,7 @@ from itertools import chain
 from typing import Any, ClassVar
 
 from halo_forge._util.privacy import with_home
-from halo_forge.errors import ResultFileError, UserError, pluralise, quote_path
+from halo_forge.errors import ResultFileError, StoreError, UserError, pluralise, quote_path
 from halo_forge.host import local_path
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.own_files.loaders import refuse_stored_loader
@@ -24,8 +24,9 @@ from halo_forge.results.reading.companion_files import files_of_result
 from halo_forge.results.reading.newer_edits import tasks_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.from_model.model_request import ModelRequest
+from halo_forge.runs.from_model.tries import LaterTries
 from halo_forge.runs.policy import RunPolicy
-from halo_forge.runs.resuming.digests import prompt_digest
+from halo_forge.runs.resuming.digests import prompt_digest, verdict_digest
 from halo_forge.runs.resuming.identity import stored_settings
 from halo_forge.runs.resuming.resume import Resumption
 from halo_forge.runs.session.drafts import judge_drafts_again
@@ -36,7 +37,6 @@ from halo_forge.runs.session.pipeline import with_unjudgeable
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.work import RunWork, Session, WorkDone
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
-from halo_forge.store.edited_tasks import progress_after_edits
 from halo_forge.store.identity import started_run
 from halo_forge.store.order import SampleOrder
 from halo_forge.store.ownership import read_document
@@ -47,6 +47,7 @@ from halo_forge.types import JSONObject, SampleKeys
 from halo_forge.types.caveat_kinds import caveat_kind
 from halo_forge.types.events import Note
 from halo_forge.verifiers.config import read_record
+from halo_forge.version import FIRST_PROMPT_REVISION
 
 
 class UpdateSpec(RunSpec, frozen=True):
@@ -55,13 +56,20 @@ class UpdateSpec(RunSpec, frozen=True):
     policy: ClassVar[RunPolicy] = RunPolicy(is_own_command=False, asks_model=False)
 
 
+def has_stored_answers(result: Result) -> bool:
+    """Whether the run that made a result is beside it."""
+    with suppress(StoreError):  # another tool's result may have a name that no run can have
+        return bool(started_run(files_of_result(result))) and has_texts(files_of_result(result))
+    return False
+
+
 @contextmanager
 def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSpec]:
     """The spec that repeats the judging of `result`, apart from the user's `options`."""
     run, stored, path = result.run_record, started_run(files_of_result(result)), quote_path(result.path)
-    if not stored or not has_texts(files_of_result(result)):
+    if not has_stored_answers(result):
         raise ResultFileError(f"{path} has no stored run beside it; copy all files of the run")
-    if result.max_tries > 1 or run.looks or run.part_of:
+    if run.looks or run.part_of:
         raise ResultFileError(f"the verdicts of {path} decide what its model is asked next; repeat its command")
     if "prompts" not in options:
         if run.prompts is None:
@@ -87,7 +95,9 @@ def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSp
     with id_file(tasks_of(result)) as only:
         spec = UpdateSpec(**settings | dict(options), model="stored", only=only, output=files_of_result(result).result)
         # These are not validated, because their checks are for sampling.
-        yield spec.model_copy(update={"samples": run.samples, "k": run.k, "metrics": tuple(result.metrics)})
+        counts = {"samples": run.samples, "k": run.k, "metrics": tuple(result.metrics)}
+        tries = {"tries": result.max_tries, "feedback": result.feedback} if result.max_tries > 1 else {}
+        yield spec.model_copy(update=counts | tries)
 
 
 def in_order_of_run(problems: ProblemSet, spec: RunSpec) -> ProblemSet:
@@ -96,10 +106,10 @@ def in_order_of_run(problems: ProblemSet, spec: RunSpec) -> ProblemSet:
     return problems.keeping(tuple(sorted(problems.problems, key=lambda problem: positions.get(problem.id, 0))))
 
 
-def needs_no_server(request: ModelRequest) -> bool:
+def needs_no_server(request: ModelRequest, judging: Judging) -> bool:
     """Whether the request judges the stored answers of a server's model again, so that the server may be gone."""
     spec, address = request.spec, request.source.address
-    needs_answers = spec.fresh or spec.retry_refused or spec.max_tries > 1
+    needs_answers = spec.fresh or spec.retry_refused
     if needs_answers or address is None or not spec.policy.is_own_command or not request.stored_run():
         return False
 
@@ -107,13 +117,36 @@ def needs_no_server(request: ModelRequest) -> bool:
     with suppress(OSError, ValueError):
         run = RunRecord.of_result(read_document(request.output))
     url, _, model = (run.model.source or "").partition("#")
-    is_same_model = url.startswith(address.base) and address.model in (None, model)
-    return is_same_model and bool(spec.rejudge or request.chosen.problems.edits or run.problems.edits)
+    if not (url.startswith(address.base) and address.model in (None, model)):
+        return False
+    resumption = request.resumption(judging)
+    has_edits = bool(request.chosen.problems.edits or run.problems.edits)  # a dropped task needs no verdict
+    return has_edits or (resumption is not None and resumption.staleness.redoes_verdicts)
+
+
+def _prompt_digests(stored: RunRecord, problems: ProblemSet, spec: RunSpec) -> dict[str, str]:
+    """What the run's model would be asked now. A prompt may name a function of the tests, and so change with them.
+
+    The result is empty if the stored settings do not give the run's prompts, as with examples from another set.
+    """
+    before, sampling = stored.problems, stored.sampling
+    if not before.asked or sampling.few_shot:
+        return {}
+
+    settings = replace(
+        spec.sampling_settings(),
+        system_prompt=sampling.system_prompt,
+        prompt_revision=sampling.prompt_revision or FIRST_PROMPT_REVISION,
+        fim_template=sampling.fim_template,
+    )
+    asked = {problem.id: prompt_digest(problem, settings, is_agent=bool(stored.agent)) for problem in problems.problems}
+    unchanged = (p.id for p in problems.problems if before.judged.get(p.id) == verdict_digest(p))
+    return asked if all(before.asked.get(name, asked[name]) == asked[name] for name in unchanged) else {}
 
 
 @dataclass(frozen=True, kw_only=True)
 class UpdateWork(RunWork):
-    """The stored answers that have no verdict under the current tasks. `earlier` is the result to replace."""
+    """The stored answers that have no verdict under the current tests and judge. `earlier` is the result to replace."""
 
     earlier: Result
 
@@ -124,16 +157,14 @@ class UpdateWork(RunWork):
         if stored.packages and judging.config.python is None:  # right answers would fail without them
             raise UserError("the run was judged with the packages of an environment; name that with --python")
 
-        # The prompt of an edited task depends on nothing but the task.
-        edited = (p for p in problems.problems if run.agent and p.id in {*problems.edits, *run.problems.edits})
-        asked = {problem.id: prompt_digest(problem, spec.sampling_settings(), is_agent=True) for problem in edited}
-        requested = stored_settings(judging.added_to(stored), problems, asked)
+        requested = stored_settings(judging.added_to(stored), problems, _prompt_digests(stored, problems, spec))
+        resumption = Resumption(files.result, requested, spec, problems, has_model=False, tools_of=judging.tools_of)
 
         samples = spec.samples_each if run.is_generated else None
         scope = Scope({problem.id for problem in problems.problems}, samples)
         judgeable = Scope({problem.id for problem in problems.problems if problem.fault is None}, samples)
         if samples is None:  # a file had any number of each problem
-            before, after = peek(files), progress_after_edits(files, stored.problems, requested.problems)
+            before, after = peek(files), resumption.kept_work()
             wanted = total = scope.count(SampleKeys({*before.judged, *after.judged, *after.waiting}))
         else:
             wanted, total = samples * len(scope.problems), samples * len(judgeable.problems)
@@ -143,12 +174,14 @@ class UpdateWork(RunWork):
             shares_prompts = counted.gap.round_end > counted.gap.round_start + 1
             order = SampleOrder.of(judgeable.problems, samples, shares_prompts=shares_prompts)
 
+        if spec.max_tries > 1:
+            run = replace(run, tries=spec.max_tries, feedback=spec.feedback_kind.value)
         return cls(
             judging=judging,
             order=order,
             settings=judging.added_to(replace(run, samples=samples)),
             outputs=Outputs.declared(spec, files.result, problems.problems),
-            resumption=Resumption(files.result, requested, spec, problems, has_model=False),
+            resumption=resumption,
             scope=scope,
             judgeable=judgeable,
             wanted=wanted,
@@ -165,14 +198,19 @@ class UpdateWork(RunWork):
         lost = store.lost()
         unjudged = chain(lost, store.waiting())
         backlog = (stored for stored in unjudged if self.judgeable.has(stored.sample.key))
+        spec = self.resumption.spec
+        work = RemainingWork(backlog, None, history=None if spec.max_tries == 1 else lambda sample: ())
         with session.noting_kept_work(), session.monitor:
-            judge_all(self.judging, store, counts, RemainingWork(backlog, None), session.listener, session.cancel)
+            judge_all(self.judging, store, counts, work, session.listener, session.cancel)
             judge_drafts_again(self.judging, store, self.judgeable, session.listener)
+            if spec.max_tries > 1:
+                later = LaterTries(spec.feedback_kind, None, self.judging, store, session.listener, session.cancel)
+                later.run(self.judgeable.of(store.read_judged()), spec.max_tries)
 
         notes = []
         if (missing := self.total - self.judgeable.count(store.judged_keys)) and self.order is None:
             what = pluralise(missing, "sample needs", "samples need")
-            notes.append(Note(f"note: {what} the model, as after add-to-prompt; repeat the command that made the run"))
+            notes.append(Note(f"note: {what} the model; repeat the command that made the run"))
 
         caveats = tuple(caveat for caveat in self.earlier.caveats if caveat_kind(caveat.kind).is_about_model)
         return WorkDone(
@@ -180,7 +218,7 @@ class UpdateWork(RunWork):
             caveats=caveats,
             notes=tuple(notes),
             has_time_limit=bool(self.earlier.ended_at_time_limit),
-            advice="repeat the command that made the run" if lost else None,
+            advice="repeat the command that made the run" if lost or missing or spec.max_tries > 1 else None,
         )
 
     def adjusted(self, result: Result) -> Result:

@@ -9,7 +9,7 @@ For the result ``x.json`` a run keeps these files:
 - ``x.running.jsonl``: the answers that the model is still writing, for the same reason. Removed at the end.
 - ``x.cut.jsonl``: the answers that a higher token limit is to finish. Removed at the end.
 - ``x.samples.jsonl``: one line for each judged sample.
-- ``x.shelf.jsonl``: the episodes for prompts that the user has edited since.
+- ``x.shelf.jsonl``: the answers to prompts that the user has edited since.
 - ``x.spending.jsonl``: the tokens of each request to a paid model.
 - ``x.hardware.jsonl``: hardware measurements, one line for each session.
 - ``x.problems.jsonl``: the run's problems, for readers of the samples.

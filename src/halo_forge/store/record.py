@@ -41,6 +41,7 @@ class ModelRecord(Section):
     thinking: bool | None = field(default=None, metadata=KEEPS_KEY)
     template_date: str | None = None  # see `PromptChoice.date`
     fingerprint: JSONObject | None = None  # of a server's weights
+    trainer_log: str | None = None  # see `halo_forge.models.weights.trainer_log.log_digest`
     grows_context: bool | None = None  # whether the run has started with a short context in Ollama
     model_name_or_path: str | None = None  # as SWE-bench's predictions name the model
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from halo_forge._util.processes.closing import Closeable
 from halo_forge.store import files as disk
-from halo_forge.store.edited_tasks import follow_edits
+from halo_forge.store.changes import Changes, apply_changes
 from halo_forge.store.files import Appender, RunFiles
 from halo_forge.store.following import line_at
 from halo_forge.store.identity import (
@@ -21,6 +21,7 @@ from halo_forge.store.identity import (
     read_identity,
     require_equal,
     resumed_identity,
+    stored_record,
     with_earlier_times,
 )
 from halo_forge.store.lines import (
@@ -128,6 +129,7 @@ class RunStore(Closeable):
         fresh: bool = False,
         on_verdict: OnVerdict | None = None,
         reconcile: Reconcile = require_equal,
+        find_changes: Callable[[], Changes] = Changes,
         rejudge: bool = False,
         renamed: Mapping[str, str] | None = None,
         updated: Callable[[Sample], Sample] = lambda sample: sample,
@@ -146,6 +148,7 @@ class RunStore(Closeable):
             on_verdict: called with key, outcome and judging seconds of each verdict from earlier sessions,
                 because opening reads them anyway.
             reconcile: decides whether the stored run matches `identity`, and returns the run's new identity.
+            find_changes: called after `reconcile` has accepted the locked run; says which problems' work is redone.
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
             renamed: for `rejudge`, the new id of each problem whose id has changed.
             updated: for `rejudge`, a stored sample as this version would have stored it.
@@ -181,7 +184,7 @@ class RunStore(Closeable):
             else:
                 if keeps_lost:
                     keep_lost(files)
-                follow_edits(files, RunRecord.of(requested).problems, locks)
+                apply_changes(files, stored_record(files), find_changes(), locks)
                 run = _with_time_of_stopped_answers(run, files)
 
             if continues is not None and any(stored_samples(files, continues)):

@@ -6,7 +6,7 @@ of it is outdated, and at the end of a session, which keeps only those that are 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -112,6 +112,14 @@ class RunningLog:
         content = _encode(RunningLine(self._state.pace, answers))
         disk.atomic_write(self._path, [content])
         self._rewrite_at = max(_MIN_REWRITE_BYTES, _REWRITE_FACTOR * len(content))
+
+
+def rename_questions(path: Path, renamed: Mapping[str, str | None]) -> None:
+    """Let the kept answers to these questions answer others. ``None`` gives an answer up. The run has to be locked."""
+    state = UnfinishedAnswers.read(path)
+    if state.pace is not None and any(answer.question in renamed for answer in state.kept.values()):
+        answers = (replace(one, question=renamed.get(one.question or "", one.question)) for one in state.kept.values())
+        disk.atomic_write(path, [_encode(RunningLine(state.pace, tuple(answers)))])
 
 
 def _encode(line: RunningLine) -> bytes:

@@ -6,12 +6,14 @@ file serves the viewer and the next session. Adding a piece only appends it: who
 
 from __future__ import annotations
 
+import hashlib
 import threading
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from halo_forge.types.problem import Turn
 from halo_forge.types.sample import SampleKey
 from halo_forge.types.thinking import ThinkingWatch
 
@@ -268,3 +270,9 @@ class RunningAnswers:
         if admitted is not None and (is_long or admitted.earlier_tokens or admitted.is_redrawn):
             added = replace(added, question=admitted.question)
         return added.after(answer.start) if is_new else added
+
+
+def question_of(problem_hash: str, history: Iterable[Turn] = ()) -> str:
+    """Identifies a problem with its earlier tries. The run's identity covers the rest of its prompt."""
+    turns = (text for turn in history for text in (turn.answer, turn.feedback))
+    return hashlib.sha256("\0".join([problem_hash, *turns]).encode(errors="surrogatepass")).hexdigest()[:16]

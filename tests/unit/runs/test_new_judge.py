@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from halo_forge import load_result
-from halo_forge.errors import JudgedDifferently
 from halo_forge.runs.execute import execute
 from halo_forge.runs.updating import update_spec
 from halo_forge.training.raft.phase_specs import PhaseSpec

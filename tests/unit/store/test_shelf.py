@@ -11,7 +11,7 @@ import pytest
 
 from halo_forge.store import RunFiles, RunStore, Times
 from halo_forge.store import files as disk
-from halo_forge.store.edited_tasks import progress_after_edits
+from halo_forge.store.changes import Changes, progress_after
 from halo_forge.store.identity import stored_record
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Sample

@@ -193,15 +193,15 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
 
 
 class UpdateOptions(JudgingOptions):
-    """Apply edits of tasks to stored results, without a model.
+    """Bring stored results up to date with changed tests or a new judge, without a model.
 
-    After a change of task-edits.txt, the stored patches of the edited tasks are judged again, and each result is
-    rewritten in its place. The options for judging are those of each run, unless you give others.
+    Only the answers whose verdicts may have changed are judged again, and each result is rewritten in its
+    place. The options for judging are those of each run, unless you give others.
 
     \b
     Examples:
       halo-forge benchmark update results/a.json results/b.json
-      halo-forge benchmark update results/ --rejudge --time-limit 10
+      halo-forge benchmark update results/ --time-limit 10
 
     Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 some results were not updated, or
     samples need the model or could not be judged, 130 stopped.

@@ -25,7 +25,7 @@ from halo_forge.cli.terminal import (
 )
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
-from halo_forge.errors import HOW_TO_RESUME, JudgedDifferently, ResultFileError, UserError, quote_path
+from halo_forge.errors import HOW_TO_RESUME, ResultFileError, UserError, quote_path
 from halo_forge.experiments.suite_file import read_suite, within
 from halo_forge.host import program
 from halo_forge.models.hardware.cards import check_launcher
@@ -51,11 +51,8 @@ def run_benchmark(options: RunOptions) -> int:
     _warn_of_repeats(options)
     if spec.shard is None and spec.cluster is None:  # those are meant for several tasks
         check_launcher(spec.gpus, Display(err()), trains=False)
-    try:
-        with advising_update(spec.output or "results", rejudges=spec.rejudge):
-            return _execute(spec, options)
-    except JudgedDifferently as error:
-        raise JudgedDifferently(f"{error}: {changed_command({})} --rejudge") from None
+    with advising_update(spec.output or "results", rejudges=spec.rejudge):
+        return _execute(spec, options)
 
 
 def _warn_of_repeats(options: RunOptions) -> None:
@@ -77,7 +74,7 @@ def update_results(options: UpdateOptions) -> int:
     if not loaded.results:
         raise ResultFileError("no result to update; name a result file, or a folder of them")
 
-    # A folder may also have a result that can't be updated, such as one of --tries. It must not hold up the others.
+    # A folder may also have a result that can't be updated, such as one of a decision. It must not hold up the others.
     status, refusals = 0, []
     for before in loaded.results:
         try:

@@ -8,11 +8,14 @@ from halo_forge.cli import discard_output
 from halo_forge.cli.commands.benchmark import CompareOptions
 from halo_forge.cli.handlers.report import files_of, render_reports, write_reports
 from halo_forge.cli.printing import as_text, note_baseline, note_sampled_gain, print_comparison
-from halo_forge.cli.terminal import note
+from halo_forge.cli.terminal import err, note, stoppable
 from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError
+from halo_forge.report.terminal.progress import Display
 from halo_forge.results.result_file import is_comparison
+from halo_forge.results.revisions import have_different_judges
+from halo_forge.runs.current_verdicts import with_one_judge
 from halo_forge.runs.fields import parse_ks, parse_metrics
 from halo_forge.runs.session.outputs import file_or_in_folder, page_output, validate_figures_folder, write_file
 from halo_forge.store.files import RunFiles
@@ -26,6 +29,9 @@ def compare_results(options: CompareOptions) -> int:
     results, notes = gather(options.results, is_gate=rule is not None)
     for line in notes:
         note(f"note: {line}")
+    if not options.force and have_different_judges(results):
+        with stoppable() as cancel, Display(err()) as display:
+            results = with_one_judge(results, display, cancel)
     note_newer_edits(results)  # first, because results with different edits are refused
     output = _comparison_output(options.output)
     page, folder = page_output(options.html), validate_figures_folder(options.figures)

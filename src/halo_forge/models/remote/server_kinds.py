@@ -160,7 +160,7 @@ class ServedModel:
     template: ChatTemplate | None = None  # if the server shows it
     opening_mark: str | None = None  # with which that template opens the thinking: "" if it does not, `None` if unknown
     file: Path | None = None  # the GGUF file of a llama-server on this machine
-    weights_path: str | None = None  # the directory or hub id from which vLLM has loaded the model
+    weights_path: str | None = None  # the directory or hub id from which vLLM or llama-server has loaded it
     root: str | None = None  # the base URL of the server's native API, if llama-swap is in front of it
     facts: Mapping[str, object] = field(default_factory=dict)  # such as the size of the weights, for `fingerprint`
     # template variables that requests must set, because the server overrides their defaults

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from halo_forge.errors import HOW_TO_RESUME, pluralise
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.caveats.base import Check, Judged, JudgedRun, listed_ids
-from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, rejudging_option
+from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges
 from halo_forge.results.schema import CountedBeginning, Result, RunState
 from halo_forge.store.order import MIN_PROBLEMS
 from halo_forge.types import Caveat
@@ -147,9 +147,9 @@ class MixedRevisions(Check):
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if len(run.result.judge_revisions) > 1:
             what = f"the verdicts come from {describe_judges(run.result)}, which may judge the same answer differently"
-            advice = f"repeat the command that judged them with {rejudging_option(run.result)}"
+            advice = "repeat the command that judged them"
             if run.record.is_generated:
-                advice += ", or give the samples to benchmark score"  # a training has no --rejudge
-            elif not run.record.samples_file:  # only lines were read, and --fresh may generate them again
+                advice += ", or give the samples to benchmark score"  # a training keeps its verdicts
+            elif not run.record.samples_file:  # only lines were read
                 advice = "give the samples to benchmark score"
             yield Caveat(MIXED_REVISIONS, what, advice, run.result.total, run.result.samples.total)

@@ -15,7 +15,7 @@ from pathlib import Path
 from halo_forge._util.readers.files import stem
 from halo_forge.answers.opened_thinking import Opening, with_marked_thinking
 from halo_forge.errors import SampleFileError, first_few, pluralise, quote
-from halo_forge.problems.base import ProblemSet, inferred_languages
+from halo_forge.problems.base import inferred_languages
 from halo_forge.problems.records.keys import Keys
 from halo_forge.problems.samples import RawSample, SampleOptions, count_samples, raw_samples, read_samples
 from halo_forge.problems.task_edits import EDITS_FILE, Action
@@ -24,7 +24,7 @@ from halo_forge.runs.from_file.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.from_file.sample_origin import origin_of
 from halo_forge.runs.resuming.earlier_settings import file_for_samples
 from halo_forge.runs.resuming.identity import stored_settings
-from halo_forge.runs.resuming.resume import Resumption, has_new_judge
+from halo_forge.runs.resuming.resume import Resumption
 from halo_forge.runs.resuming.reuse import reworded_problems
 from halo_forge.runs.session.counts import Counts
 from halo_forge.runs.session.inputs import ChosenProblems
@@ -36,8 +36,8 @@ from halo_forge.store import GeneratedSample, JudgedSample, RunFiles, RunStore, 
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import started_run
 from halo_forge.store.record import ModelRecord, RunRecord, SamplesFileRecord
-from halo_forge.store.resume import peek
-from halo_forge.types import Caveat, JSONObject, thinking
+from halo_forge.store.resume import other_revisions
+from halo_forge.types import Caveat, JSONObject, SampleKeys, thinking
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.plan import EnginePlan, RunPlan
 
@@ -64,7 +64,8 @@ class FromFile:
         stored = RunRecord() if spec.fresh else started_run(self._files)
         self._stored_file = stored.samples_file
         with store_errors(self.output):  # another release may have read other samples from the same file
-            self._may_be_misread = stored.may_have_misread_samples or has_new_judge(self._files, spec)
+            has_new_judge = bool(stored and other_revisions(self._files))
+        self._may_be_misread = stored.may_have_misread_samples or has_new_judge
         self._options = SampleOptions(Keys.of(spec.key), spec.skip_unknown)
         self._stored_count = self._count_of_last_session()
         self._counted_samples = self._stored_count or CountedSamples.count(
@@ -117,8 +118,9 @@ class FromFile:
             thinking_given=self._spec.thinking_opened,
         )
 
-    def resumption(self, settings: RunRecord, problems: ProblemSet) -> Resumption:
+    def resumption(self, settings: RunRecord, judging: Judging) -> Resumption:
         """The request to start or resume the run. Samples may have been added to the file since, but not changed."""
+        problems = judging.problems
         # The count of samples is only valid for these problems and without options, so their hash is stored with it.
         counted_for = self._problems.hash if self._is_read_plainly else None
         counted = replace(settings.samples_file, problems=counted_for)
@@ -131,7 +133,8 @@ class FromFile:
         )
         anew = self._spec.model_copy(update={"fresh": True})
         if changed is None:
-            return Resumption(self.output, identity, anew if self._reads_thinking_anew() else self._spec, problems)
+            spec = anew if self._reads_thinking_anew() else self._spec
+            return Resumption(self.output, identity, spec, problems, tools_of=judging.tools_of)
         if self._may_be_misread and self._stored_file.sha256 == self._counted_samples.sha256:  # it was misread
             return Resumption(self.output, identity, anew, problems)
         problem_id, index = changed
@@ -144,10 +147,8 @@ class FromFile:
         is_same = (before.thinking_opened, before.thinking_given) == (now.thinking_opened, now.thinking_given)
         return bool(before) and not is_same
 
-    def plan(self, counts: Mapping[str, int], *, keeps_verdicts: bool) -> RunPlan:
+    def plan(self, counts: Mapping[str, int], judged: SampleKeys) -> RunPlan:
         """The plan for judging the samples. `counts` has their number for each problem that can be judged."""
-        with store_errors(self.output):
-            judged = Scope(counts).count(peek(self._files).judged) if keeps_verdicts else 0
         return RunPlan(
             title=f"{self._name} on {self._problems.name}",
             output=str(self.output),
@@ -155,7 +156,7 @@ class FromFile:
             problems=len(counts),
             samples=sum(counts.values()),
             generated=sum(counts.values()),
-            judged=judged,
+            judged=Scope(counts).count(judged),
             prompt_tokens=0,
             completion_tokens=0,
             cost=None,
@@ -247,7 +248,7 @@ class FileWork(RunWork):
             judging=judging,
             settings=file.origin.added_to(replace(settings, shard=chosen.shard_settings)),
             outputs=Outputs.declared(spec, file.output, judging.problems.problems),
-            resumption=file.resumption(settings, judging.problems),
+            resumption=file.resumption(settings, judging),
             scope=file.scope,
             judgeable=file.scope,
             wanted=file.total,

@@ -14,28 +14,31 @@ from halo_forge.runs.estimates.planning import Workload
 from halo_forge.runs.from_model.episodes import plan_episodes
 from halo_forge.runs.from_model.likely_time import seconds_per_sample
 from halo_forge.runs.from_model.model_request import ModelRequest
-from halo_forge.runs.resuming.identity import problem_hashes
-from halo_forge.runs.resuming.resume import has_new_judge
+from halo_forge.runs.resuming.staleness import find_staleness
 from halo_forge.runs.resuming.stored_run import StoredRun
 from halo_forge.runs.resuming.token_limit import HigherLimit, LongerContext
 from halo_forge.runs.session.costs import is_free
+from halo_forge.runs.session.judging import Judging
 from halo_forge.store import RunStore
-from halo_forge.store.edited_tasks import after_edits, progress_after_edits
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import started_run
 from halo_forge.store.record import RunRecord
 from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import StoredProgress
-from halo_forge.types import Sample, SampleKeys
+from halo_forge.types import Sample
 from halo_forge.types.plan import EnginePlan, EpisodePlan, RunPlan
 
 
 @dataclass(frozen=True, slots=True)
 class Planner:
-    """Plans a request. With the open `engine`, the plan has its prompt style and its parallelism."""
+    """Plans a request. With the open `engine`, the plan has its prompt style and its parallelism.
+
+    Without `judging`, it assumes the judge of the stored run.
+    """
 
     request: ModelRequest
     engine: Engine | Sampler | None = None
+    judging: Judging | None = None
 
     def workload(self, problems: ProblemSet) -> Workload:
         """The requested samples of those `problems` that can be judged."""
@@ -81,18 +84,17 @@ class Planner:
             return StoredProgress()
 
         with store_errors(files.result):
-            stored, requested = started_run(files), problem_hashes(problems)
-            kept = progress_after_edits(files, stored.problems, requested)
-            run = StoredRun.open(files, after_edits(stored, requested), problems, spec)
+            if not (stored := started_run(files)):
+                return StoredProgress()
+            settings = stored if self.judging is None else self.judging.added_to(stored)
+            requested = self.request.stored_settings(settings, problems)
+            run = StoredRun.open(files, stored, problems, spec)
+            tools_of = None if self.judging is None else self.judging.tools_of
+            kept = find_staleness(files, run, requested, problems, spec, tools_of).kept_work(files, run)
             for reopened in self._reopened(stored, problems):
                 kept.judged.discard(reopened.key)
                 kept.waiting.discard(reopened.key)
-            rejudges = spec.rejudge or has_new_judge(files, spec)
-
-        if run.corrects_problems:
-            keys = ((run.renamed.get(name, name), index) for name, index in kept.judged | kept.waiting)
-            return StoredProgress(waiting=SampleKeys(keys))
-        return StoredProgress(waiting=SampleKeys(kept.judged | kept.waiting)) if rejudges else kept
+        return kept
 
     def _reopened(self, stored: RunRecord, problems: ProblemSet) -> Iterator[Sample]:
         """The stored samples that go back to the model, because they are retried, or a limit has risen."""

@@ -25,6 +25,7 @@ from halo_forge.runs.resuming.earlier_settings import stored_default_limit
 from halo_forge.runs.resuming.episode_limits import RaisedLimits
 from halo_forge.runs.resuming.resume import (
     Resumption,
+    is_finished,
     stored_gap_limit,
     stored_prompt_revision,
 )
@@ -43,6 +44,9 @@ from halo_forge.types.events import Listener, Note
 from halo_forge.types.overlay import Overlay
 
 _FUNCTION = ModelSource(name="function", engine="function")  # describes a model that is a Python function
+FUNCTION_IS_ASKED_AGAIN = (
+    "note: a function may have changed unseen, so it answers again; its earlier run is kept as a backup"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +97,9 @@ class ModelRequest:
         if request.overlay is not None:
             refuse_hidden_tests(request.overlay, spec, request.output, problems)
         has_run = os.path.exists(request.files.run)  # a list of servers may be too long for a file name
+        if has_run and _asks_function_again(spec) and is_finished(request.output):
+            listener(Note(FUNCTION_IS_ASKED_AGAIN))
+            return replace(request, spec=spec.model_copy(update={"fresh": True})).with_prices(None)
         return request.with_stored_defaults().with_prices(None) if has_run else request
 
     @property
@@ -232,14 +239,25 @@ class ModelRequest:
         """Raise `UserError` if the model's file is missing, or the stored run cannot be resumed with any model."""
         if self.source.path is not None and not self.source.path.exists():
             raise ModelError(f"there is no file {self.source.path}")
+        if (resumption := self.resumption(judging)) is not None:
+            resumption.check()
+
+    def resumption(self, judging: Judging) -> Resumption | None:
+        """What resuming the stored run would do, if its model were the same; ``None`` if there is no such run."""
         if not (stored := self.stored_run()):
-            return
+            return None
 
         settings = self.assumed_settings(stored, judging)
         raised = self.raised_limits()
         raised.check(self.files, settings)  # this refusal comes before that of other differences
         requested = self.stored_settings(settings, judging.problems)
-        Resumption(self.output, requested, self.spec, judging.problems, raised=raised).check()
+        return Resumption(self.output, requested, self.spec, judging.problems, raised=raised, tools_of=judging.tools_of)
+
+
+def _asks_function_again(spec: RunSpec) -> bool:
+    """Nothing shows that a function is the same, since it may use weights that have been trained since."""
+    wants_stored_answers = spec.rejudge or not spec.policy.asks_model
+    return callable(spec.model) and spec.policy.is_own_command and not (wants_stored_answers or spec.fresh)
 
 
 def _check_overrides(spec: RunSpec, problems: Sequence[Problem], listener: Listener) -> None:

@@ -88,7 +88,7 @@ class ModelWork(RunWork):
             judging=judging,
             settings=replace(settings, shard=request.chosen.shard_settings),
             outputs=outputs,
-            resumption=_resumption(model, requested, judging.problems, _binding(changes, model, problems)),
+            resumption=_resumption(model, requested, judging, _binding(changes, model, problems)),
             scope=Scope({problem.id for problem in problems.problems}, spec.samples_each),
             judgeable=Scope(judgeable, spec.samples_each),
             wanted=spec.samples_each * len(problems.problems),
@@ -260,7 +260,8 @@ def _find_opening(model: OpenedModel, problems: ProblemSet, may_ask: bool) -> Op
     return None if prompt.answer_start else model.engine.find_opening(prompt, may_ask)
 
 
-def _resumption(model: OpenedModel, requested: RunRecord, problems: ProblemSet, changes: tuple[str, ...]) -> Resumption:
+def _resumption(model: OpenedModel, requested: RunRecord, judging: Judging, changes: tuple[str, ...]) -> Resumption:
+    problems = judging.problems
     request, closes_thinking = model.request, capabilities(model.engine).closes_thinking
     raised = request.raised_limits(capabilities(model.engine).context)
     resumption = Resumption(
@@ -274,6 +275,7 @@ def _resumption(model: OpenedModel, requested: RunRecord, problems: ProblemSet, 
         context=LongerContext.of(model.engine, request.spec, problems.problems),
         gguf_file=model.gguf_file,
         ask_server=partial(_find_opening, model, problems),
+        tools_of=judging.tools_of,
     )
     if resumption.higher_limit is not None:
         resumption.check()  # first, because a server is tested with tokens that may cost money

@@ -28,6 +28,7 @@ from halo_forge.models.weights import gguf
 from halo_forge.models.weights.adapter_caveats import adapter_caveats
 from halo_forge.models.weights.description import UNMERGED
 from halo_forge.models.weights.directories import Checkpoint, resolve
+from halo_forge.models.weights.trainer_log import log_digest
 from halo_forge.problems.checks.fingerprints import Fingerprint
 from halo_forge.runs.estimates.planning import engine_request
 from halo_forge.runs.from_model import opening_notes
@@ -77,6 +78,8 @@ class OpenedModel:
     def identity(self) -> ModelRecord:
         """The model as a run stores it. It keeps a server's own name, because nothing else identifies that model."""
         stored = {key: value for key, value in self._facts().items() if key not in ("source", "size_bytes")}
+        if self.weights is not None and (log := log_digest(self.weights.path)) is not None:
+            stored["trainer_log"] = log
         runs_as = self.engine.info.runs_as
         return ModelRecord.of(stored if runs_as is None else stored | {"runs_as": list(runs_as)})
 

@@ -7,7 +7,6 @@ that broke off.
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from itertools import groupby
@@ -16,9 +15,9 @@ from halo_forge.errors import pluralise
 from halo_forge.models.base import Engine, GenerationRequest, Sampler, SamplingSettings
 from halo_forge.models.spending import spending_of
 from halo_forge.runs.resuming.token_limit import can_continue, has_room, is_reproducible
-from halo_forge.types import Anomaly, FinishReason, Problem, Sample, SampleKey, thinking
+from halo_forge.types import Anomaly, FinishReason, Sample, SampleKey, thinking
 from halo_forge.types.events import Listener, Note
-from halo_forge.types.running import AnswerSoFar, RunningAnswers
+from halo_forge.types.running import AnswerSoFar, RunningAnswers, question_of
 
 
 @dataclass
@@ -41,7 +40,7 @@ class StoppedAnswers:
     def requests(self, requests: Iterable[GenerationRequest]) -> Iterator[GenerationRequest]:
         """`requests`, in which each answer that continues has its own."""
         for request in requests:
-            problem, question = request.problem, _question(request.problem)
+            problem, question = request.problem, question_of(request.problem.hash, request.problem.history)
             indices = range(request.first_index, request.first_index + request.count)
             starts = {index: self._start_of(request, index, question) for index in indices}
             for index, start in starts.items():
@@ -90,12 +89,6 @@ class StoppedAnswers:
         # A server that continues an answer has shown all of it, so the estimate for hidden tokens was too high.
         if (spending := spending_of(self.engine)) is not None:
             spending.recount({answer.request: answer.request_tokens for answer in stopped if answer.request})
-
-
-def _question(problem: Problem) -> str:
-    """Identifies a problem with its earlier tries. The run's identity covers the rest of its prompt."""
-    turns = (text for turn in problem.history for text in (turn.answer, turn.feedback))
-    return hashlib.sha256("\0".join([problem.hash, *turns]).encode(errors="surrogatepass")).hexdigest()[:16]
 
 
 def _as_cut(stopped: AnswerSoFar, cut: Sample | None) -> Sample:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from halo_forge.errors import EngineError, pluralise
@@ -22,6 +22,8 @@ from halo_forge.runs.resuming.identity import add_sandbox
 from halo_forge.runs.session.counts import Counts
 from halo_forge.runs.session.judging import Judging, RemainingWork, judge_all
 from halo_forge.store import JudgedSample, RunStore
+from halo_forge.store.files import store_errors
+from halo_forge.store.shelf import restore_try, shelved_keys
 from halo_forge.types import Feedback, Prices, Problem, Sample, SampleKey, Turn, Verdict
 from halo_forge.types.events import Listener, Note, waiting
 from halo_forge.types.running import RunningAnswers
@@ -47,20 +49,21 @@ class LaterTries:
     """Runs the second and later tries of a run. `store` holds the run's first tries.
 
     Attributes:
+        generate: asks the model. Without one, only the stored tries are judged.
         load: loads the model, which a resumed run may not have needed so far.
         outage_s: for how long the model's server has been down.
     """
 
     kind: Feedback  # how much the feedback reveals
-    generate: Callable[[Iterable[GenerationRequest]], Iterator[Sample]]
+    generate: Callable[[Iterable[GenerationRequest]], Iterator[Sample]] | None
     judging: Judging
     store: RunStore
     listener: Listener
     cancel: threading.Event
-    load: Callable[[], None]
-    outage_s: Callable[[], float | None]
-    spending: Spending | None
-    running: RunningAnswers
+    load: Callable[[], None] = lambda: None
+    outage_s: Callable[[], float | None] = lambda: None
+    spending: Spending | None = None
+    running: RunningAnswers = field(default_factory=RunningAnswers)
 
     def run(self, first_tries: Iterable[JudgedSample], tries: int) -> EngineError | None:
         """Generate and judge what is missing of tries 2 to `tries`. Returns the error if generation failed."""
@@ -69,6 +72,7 @@ class LaterTries:
         for number in range(2, tries + 1):
             if not failures:
                 break
+            self._restore(number, failures)
             with self.store.open_try(self.kind, number) as store:
                 error = self._run_round(number, failures, store)
                 store.finish()
@@ -80,6 +84,16 @@ class LaterTries:
                     if key in previous and judged.verdict.score == 0:
                         failures[key] = _failure(previous[key].answered_with(judged.sample.feedback), judged)
         return None
+
+    def _restore(self, number: int, failures: dict[SampleKey, _Failure]) -> None:
+        """Bring back the tries of changed problems, as far as the model would get the same feedback now."""
+        files = self.store.files.of_try(self.kind, number)
+        if shelved := [failures[key] for key in shelved_keys(files) if key in failures]:
+            problems = {problem.id: problem for problem in self.judging.problems.problems}
+            messages = self._feedback_messages(shelved, problems)
+            histories = {key: failures[key].answered_with(message) for key, message in messages.items()}
+            with store_errors(files.shelf):
+                restore_try(files, self.store.record, histories)
 
     def _run_round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> EngineError | None:
         counts = Counts(len(failures), try_number=number, outage_s=self.outage_s, running=self.running)
@@ -93,13 +107,15 @@ class LaterTries:
         add_sandbox(self.store, self.judging.sandbox.tier.value, self.listener)
         missing = [key for key in sorted(failures) if key not in store.judged_keys and key not in store.waiting_keys]
         problems = {problem.id: problem for problem in self.judging.problems.problems}
-        messages = self._feedback_messages([failures[key] for key in missing], problems)
+        ask = self.generate
+        messages = {} if ask is None else self._feedback_messages([failures[key] for key in missing], problems)
         messages |= {key: cut.feedback for key, cut in store.cut.items() if key in messages and cut.feedback}
         counts.to_generate, counts.already_generated = len(messages), len(failures) - len(missing)
         if messages:
             self.load()
 
         def generate() -> Iterator[Sample]:
+            assert ask is not None
             requests = (
                 GenerationRequest(
                     problems[name].in_try(failures[name, index].answered_with(message)),
@@ -109,7 +125,7 @@ class LaterTries:
                 )
                 for (name, index), message in messages.items()
             )
-            return (replace(sample, feedback=messages[sample.key]) for sample in self.generate(requests))
+            return (replace(sample, feedback=messages[sample.key]) for sample in ask(requests))
 
         def history(sample: Sample) -> tuple[Turn, ...]:
             return failures[sample.key].answered_with(sample.feedback)

@@ -3,34 +3,33 @@
 A run's *identity* is its stored settings (`halo_forge.runs.resuming.identity`). Three questions are asked in turn:
 
 1. Would the current settings generate the same texts? If not, it is a different run, unless a limit was raised.
-2. Would they give the same verdicts? If not, the texts have to be judged again.
-3. Do they add problems, tools or samples? Then the identity grows. A changed problem without samples is new too.
-
-The user's edits of tasks are no difference here, because the store follows them (`halo_forge.store.edited_tasks`).
+2. Have problems or the judge changed? Then `halo_forge.runs.resuming.staleness` says what is redone.
+3. Do they add problems, tools or samples? Then the identity grows.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Container, Iterable, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from halo_forge.answers.opened_thinking import with_marked_thinking
-from halo_forge.errors import JudgedDifferently, StoreError
+from halo_forge.errors import OtherWeights, ResultFileError, StoreError
 from halo_forge.problems import ProblemSet
+from halo_forge.results import load_results
 from halo_forge.runs.resuming import reuse
 from halo_forge.runs.resuming.earlier_settings import with_cluster_of_result
 from halo_forge.runs.resuming.episode_limits import RaisedLimits
+from halo_forge.runs.resuming.staleness import Staleness, ToolsOf, find_staleness
 from halo_forge.runs.resuming.stored_run import StoredRun
 from halo_forge.runs.resuming.stored_thinking import AskServer, stored_opening
 from halo_forge.runs.resuming.token_limit import HigherLimit, LongerContext, with_limits_of
 from halo_forge.runs.spec import GAP_LIMITS, RunSpec
 from halo_forge.store import RunFiles, RunStore, Scope
-from halo_forge.store.edited_tasks import after_edits
-from halo_forge.store.files import store_errors
+from halo_forge.store.files import lock, store_errors, unlock
 from halo_forge.store.identity import (
     different_run,
     files_with_work,
@@ -42,13 +41,12 @@ from halo_forge.store.identity import (
 from halo_forge.store.lines import decode_judged, encode_document, intact_lines
 from halo_forge.store.ownership import read_document
 from halo_forge.store.record import FORMAT, ProblemsRecord, RunRecord
-from halo_forge.store.reopening import read_cut, stored_samples
-from halo_forge.store.resume import OnVerdict, has_outdated_verdicts, peek
+from halo_forge.store.reopening import stored_samples
+from halo_forge.store.resume import OnVerdict, StoredProgress
 from halo_forge.store.run import back_up_run, has_texts
 from halo_forge.types import JSONObject, Sample
 from halo_forge.types.events import Listener, Note
-from halo_forge.types.verdict import ErrorCause
-from halo_forge.version import JUDGE_REVISION, PROGRAM_PROMPT_REVISION
+from halo_forge.version import PROGRAM_PROMPT_REVISION
 
 
 def start_over(spec: RunSpec) -> RunSpec:
@@ -59,6 +57,29 @@ def start_over(spec: RunSpec) -> RunSpec:
         return spec
     RunStore.open(files.result, record.to_json(), fresh=True).close()
     return spec.model_copy(update={"fresh": False})
+
+
+def set_aside_in(folder: Path, output: Path) -> None:
+    """Move the run whose result is `output` into `folder`, where it stays a whole run under the same name."""
+    files, moved = RunFiles.of(output), RunFiles.of(folder / output.name)
+    with store_errors(output), ExitStack() as locks:
+        if files.run.exists():
+            locks.callback(unlock, lock(files.run))
+        folder.mkdir(parents=True, exist_ok=True)
+
+        # The identity moves last, so that what an interruption leaves behind is still refused.
+        pairs = [(files.tries, moved.tries), *zip(files.all(), moved.all(), strict=True)]
+        for path, target in sorted(pairs, key=lambda pair: pair[0] == files.run):
+            if path.exists():
+                path.rename(target)
+
+
+def is_finished(output: Path) -> bool:
+    """Whether the run at `output` has ended with all of its answers, and was not started again since."""
+    with suppress(ResultFileError, IndexError):
+        result = load_results([str(output)]).results[0]
+        return not (result.total_missing or result.ended_at_time_limit or RunFiles.of(output).pending.exists())
+    return False
 
 
 def stored_source(files: RunFiles) -> str | None:
@@ -87,11 +108,6 @@ def stored_gap_limit(outputs: Iterable[Path]) -> int | None:
     return None
 
 
-def has_new_judge(files: RunFiles, spec: RunSpec) -> bool:
-    """Whether resuming judges the stored samples again, because another revision of the judge gave their verdicts."""
-    return spec.policy.changes_stored_answers and not spec.fresh and has_outdated_verdicts(files)
-
-
 class Resumption:
     """The request to resume the run whose result file is `output`, or to start it if there is none.
 
@@ -99,9 +115,7 @@ class Resumption:
         identity: the requested identity.
         stored: the identity of the `started_run`, as read before the run is locked.
         other_differences: further differences from the stored run, which the caller has found.
-        renamed: the current id for each stored id that has changed.
-        corrects_problems: whether this version reads the problems differently from the one that stored the run.
-        rejudges: whether every text gets a new verdict.
+        staleness: the stored work that is redone.
         higher_limit: the rise of the token limit, if there is one.
         raised: the rises of an agent's limits.
         longer_context: the server's context, if it finishes some stored answers.
@@ -121,6 +135,7 @@ class Resumption:
         gguf_file: Path | None = None,
         ask_server: AskServer | None = None,
         has_model: bool = True,
+        tools_of: ToolsOf | None = None,
     ) -> None:
         self._ask_server, self._has_model = ask_server, has_model
         self.output, self.spec = output, spec
@@ -128,22 +143,25 @@ class Resumption:
         files = RunFiles.of(output)
         with store_errors(output):
             files.require_regular_files()
-            self.stored = RunRecord() if spec.fresh else after_edits(started_run(files), identity.problems)
+            self.stored = RunRecord() if spec.fresh else started_run(files)
             self._run = StoredRun.open(files, self.stored, problems, spec)
             self.longer_context = context if context and any(stored_samples(files, context.continues)) else None
 
         self.identity = self._run.with_stored_model_hash(identity, gguf_file)
-        self.renamed, self.corrects_problems = self._run.renamed, self._run.corrects_problems
+        self._problems, self._tools_of = problems, tools_of
         with store_errors(output):
-            self._has_new_tools = _adds_missing_tools(files, self.stored, self.identity)
-            self._has_new_judge = has_new_judge(files, spec)
-        # An upgrade of halo-forge is no consent to other settings of the judge.
-        self._allows_other_settings = spec.rejudge or self.corrects_problems or self._has_new_tools
-        self.rejudges = self._allows_other_settings or self._has_new_judge
+            self.staleness = find_staleness(files, self._run, self.identity, problems, spec, tools_of)
         self.raised = raised or RaisedLimits(self.stored, spec)
         self.higher_limit = HigherLimit.between(
             self.stored, self.identity, problems.problems, closes_thinking=closes_thinking
         )
+
+    def kept_work(self) -> StoredProgress:
+        """The stored samples that `open` keeps, before any is continued at a higher limit."""
+        if self.starts_over:
+            return StoredProgress()
+        with store_errors(self.output):
+            return self.staleness.kept_work(RunFiles.of(self.output), self._run)
 
     def _continues(self, sample: Sample) -> bool:
         return self.raised.continues(sample) or self._start_of(sample) is not None
@@ -160,15 +178,16 @@ class Resumption:
         requested = Scope(self.identity.problems.hashes, self.spec.samples_each)
         finishes_answers = self.higher_limit is not None or self.longer_context is not None
         opening = None
-        if self.rejudges and self.stored and not self.starts_over:
+        if self.staleness.judges_all and self.stored and not self.starts_over:
             opening = stored_opening(RunFiles.of(self.output), self.stored, self._ask_server)
 
         store = RunStore.open(
             self.output,
             self.identity.to_json(),
             fresh=self.starts_over,
-            rejudge=self.rejudges,
-            renamed=self.renamed,
+            find_changes=lambda: self.staleness.changes,
+            rejudge=self.staleness.judges_all,
+            renamed=self._run.renamed,
             updated=partial(with_marked_thinking, opening=opening),
             retry_refused=self.spec.retry_refused,
             keeps_lost=not self._has_model,
@@ -178,13 +197,8 @@ class Resumption:
             on_verdict=on_verdict,
             reconcile=self.reconcile,
         )
-        if self.corrects_problems:
-            why = "the tests have changed, or this version reads the problems differently"
-            listener(Note(f"note: {why}, so the stored samples are judged again"))
-        elif self._has_new_tools:
-            listener(Note("note: some samples lacked a package or a compiler, so all are judged with the new ones"))
-        elif self._has_new_judge and not self.spec.rejudge:
-            listener(Note(f"note: the judge now has revision {JUDGE_REVISION}, so the stored samples get new verdicts"))
+        if (summary := self.staleness.summary()) is not None:
+            listener(Note(f"note: {summary}"))
         for note in notes:
             listener(note)
         if self.higher_limit is not None:
@@ -207,7 +221,7 @@ class Resumption:
     def starts_over(self) -> bool:
         """Whether the stored run is set aside. A scored run loses no text by that, because its file is read again."""
         scores_again = self.spec.samples_file is not None and bool(self.stored.samples_file)
-        return self.spec.fresh or (scores_again and (self.corrects_problems or self._has_new_tools))
+        return self.spec.fresh or (scores_again and self._run.corrects_problems)
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
@@ -216,50 +230,54 @@ class Resumption:
     def _resumed(self, files: RunFiles, stored: RunRecord, requested: RunRecord) -> RunRecord:
         if not files_with_work(files):
             return requested
-        stored = after_edits(stored, requested.problems)
+        if stored != self.stored:  # another process has written the run before this one got the lock
+            self._run = StoredRun.open(files, stored, self._problems, self.spec)
+            self.staleness = find_staleness(files, self._run, requested, self._problems, self.spec, self._tools_of)
+
         raised = replace(self.raised, stored=stored)
         resumed = raised.applied(files, requested)
         if self.higher_limit is not None:
             resumed = with_limits_of(resumed, requested)
-        hashes = self._check_same_texts(files, resumed, requested)
+        self._check_same_texts(files, resumed, requested)
         if self.higher_limit is not None:
             self.higher_limit.check_all_fit(files)
-        needs_same_settings = not self._allows_other_settings and _has_verdicts(files)
-        if needs_same_settings:
-            _check_same_verdicts(files, resumed, requested, hashes, is_update=not self.spec.policy.asks_model)
-        keeps_verdicts = needs_same_settings and not self.rejudges
-        if keeps_verdicts:
-            resumed = with_cluster_of_result(files, resumed)
         raised.check(files, requested)
         if not has_texts(files):  # they were deleted, so nothing is kept that the stored identity describes
             return requested
+
+        stale = self.staleness
+        hashes = stale.changes.applied_to(self._run.problems)
+        resumed = replace(resumed, problems=stale.changes.applied_to(resumed.problems))
+        resumed = reuse.with_new_evidence(resumed, requested)
+        keeps_verdicts = not stale.judges_all and _has_verdicts(files)
+        if keeps_verdicts:
+            resumed = with_cluster_of_result(files, resumed)
 
         adds_problems = requested.problems.hashes.keys() - hashes.hashes.keys()
         adds_tools = requested.tools.keys() - stored.tools.keys()  # they were installed since
         adds_samples = requested.samples_file != stored.samples_file
         adds_hashes = not stored.problems.hashes  # merge needs them
-        if adds_problems or adds_tools or adds_samples or adds_hashes or not keeps_verdicts:
-            return _extended_identity(resumed, requested, hashes, keeps_verdicts)
+        is_judged_anew = stale.has_other_judge or stale.changes.rejudged or not keeps_verdicts
+        if adds_problems or adds_tools or adds_samples or adds_hashes or is_judged_anew:
+            return _extended_identity(resumed, requested, hashes, stale, keeps_verdicts)
         return resumed
 
-    def _check_same_texts(self, files: RunFiles, stored: RunRecord, requested: RunRecord) -> ProblemsRecord:
-        """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
-        hashes = ProblemsRecord() if self._run.has_other_problems else self._run.converted or stored.problems
-        binding = self._binding_hashes(files, hashes, requested.problems)
-        there = replace(stored, problems=binding)
-
-        changes = [*self.other_differences, *reuse.text_changes(there, requested)]
+    def _check_same_texts(self, files: RunFiles, stored: RunRecord, requested: RunRecord) -> None:
+        """Raise `StoreError` if the current settings would generate other texts."""
+        there = replace(stored, problems=self._run.problems)
+        changes = [*self.other_differences, *reuse.text_changes(there, requested, self.staleness.refused)]
         if self._run.has_other_problems:
             can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
             advice = "; if only the tests in their file changed, --rejudge keeps the texts" if can_rejudge else ""
             changes.insert(0, f"other problems{advice}")
-        if changes:
-            changes += reuse.judging_differences(there, requested)
-            if not self.spec.policy.asks_model:
-                what = f"its answers are to other problems or prompts ({join_differences(changes)})"
-                raise StoreError(f"{what}; name the original problems with --prompts, or measure the model again")
-            raise different_run(files, changes, self._output_for_temperature(stored, requested))
-        return binding
+        if not changes:
+            return
+
+        if not self.spec.policy.asks_model:
+            what = f"its answers are to other problems or prompts ({join_differences(changes)})"
+            raise StoreError(f"{what}; name the original problems with --prompts, or measure the model again")
+        refusal = different_run(files, changes, self._output_for_temperature(stored, requested))
+        raise OtherWeights(str(refusal)) if reuse.has_other_files(stored, requested) else refusal
 
     def _output_for_temperature(self, stored: RunRecord, requested: RunRecord) -> Path | None:
         """A name beside the stored run for a run with another temperature."""
@@ -268,77 +286,32 @@ class Resumption:
             return None
         return self.output.with_name(f"{self.output.name.removesuffix('.json')}-t{temperature:g}.json")
 
-    def _binding_hashes(self, files: RunFiles, stored: ProblemsRecord, requested: ProblemsRecord) -> ProblemsRecord:
-        """The stored hashes, without those of requested problems on which no stored text or verdict depends."""
-        if not reuse.changed_problems(stored, requested):  # no need to read the samples
-            return stored
-
-        progress = peek(files)
-        unjudged = requested.hashes.keys() - {self.renamed.get(name, name) for name, _ in progress.judged}
-        waiting = () if self.spec.samples_file is not None else progress.waiting  # a file's texts are read again
-        unanswered = unjudged - {self.renamed.get(name, name) for name, _ in (*waiting, *read_cut(files))}
-        return ProblemsRecord(
-            hashes=_without(stored.hashes, unjudged),
-            judged=_without(stored.judged, unjudged),
-            prompts=_without(stored.prompts, unanswered),
-            forms=_without(stored.forms, unanswered),
-            asked=_without(stored.asked, unanswered),
-            unedited=stored.unedited,
-        )
-
-
-def _adds_missing_tools(files: RunFiles, stored: RunRecord, requested: RunRecord) -> bool:
-    """Whether the user has followed the advice for samples that lack a package or a compiler, and changed no more."""
-    if not stored or not reuse.judging_differences(stored, requested):
-        return False
-    if reuse.judging_differences(replace(stored, tools=requested.tools, packages=requested.packages), requested):
-        return False
-    if stored.packages and requested.packages is None:  # --python was forgotten
-        return False
-
-    lines = (line for one in (files, *files.of_all_tries()) for line in intact_lines(one.samples, decode_judged))
-    return any(line.verdict.cause in (ErrorCause.MISSING_PACKAGE, ErrorCause.OLD_COMPILER) for line in lines)
-
 
 def _has_verdicts(files: RunFiles) -> bool:
     lines = (line for one in (files, *files.of_all_tries()) for line in intact_lines(one.samples, decode_judged))
     return any(line.verdict.score is not None for line in lines)
 
 
-def _check_same_verdicts(
-    files: RunFiles, stored: RunRecord, requested: RunRecord, hashes: ProblemsRecord, *, is_update: bool
-) -> None:
-    """Raise `StoreError` if the stored verdicts are of other settings."""
-    changes = reuse.verdict_changes(replace(stored, problems=hashes), requested)
-    if not changes:
-        return
-    what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
-    if is_update:
-        raise JudgedDifferently(f"{what}; to judge all its samples again, add --rejudge")
-    if requested.samples_file:
-        raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
-    advice = "start over with --fresh, or keep its texts, and judge them again with --rejudge"
-    raise JudgedDifferently(f"{what}; {advice}")
-
-
 def _extended_identity(
-    stored: RunRecord, requested: RunRecord, hashes: ProblemsRecord, keeps_verdicts: bool
+    stored: RunRecord, requested: RunRecord, hashes: ProblemsRecord, stale: Staleness, keeps_verdicts: bool
 ) -> RunRecord:
     """The requested identity, merged with the stored identity's record of the samples that are kept."""
     # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
     keeps_format = stored.problems.hashes and hashes.hashes.keys() - requested.problems.hashes.keys()
+    keeps_tools = keeps_verdicts and not stale.has_other_judge
+    still_judged = hashes.hashes.keys() - stale.changes.without_verdicts if keeps_verdicts else set()
     return replace(
         requested,
         format=stored.format if keeps_format else FORMAT,
         earlier_times=stored.earlier_times,
         model=stored.model,  # lists the engine versions of all sessions
         sandbox=stored.sandbox if keeps_verdicts else requested.sandbox,
-        problems=_joined_hashes(hashes, requested.problems, keeps_verdicts),
-        tools=stored.tools | requested.tools if keeps_verdicts else requested.tools,
+        problems=_joined_hashes(hashes, requested.problems, still_judged),
+        tools=stored.tools | requested.tools if keeps_tools else requested.tools,
     )
 
 
-def _joined_hashes(stored: ProblemsRecord, requested: ProblemsRecord, keeps_verdicts: bool) -> ProblemsRecord:
+def _joined_hashes(stored: ProblemsRecord, requested: ProblemsRecord, still_judged: Container[str]) -> ProblemsRecord:
     """The hashes of both. Work that was stored without a digest gets none, because its inputs were not observed."""
     return replace(
         requested,
@@ -346,7 +319,7 @@ def _joined_hashes(stored: ProblemsRecord, requested: ProblemsRecord, keeps_verd
         prompts=stored.prompts | requested.prompts,
         forms=stored.forms | requested.forms,
         asked=stored.asked | _without(requested.asked, stored.prompts),
-        judged=stored.judged | _without(requested.judged, stored.hashes if keeps_verdicts else ()),
+        judged=stored.judged | _without(requested.judged, still_judged),
         unedited=_without(stored.unedited, requested.hashes) | requested.unedited,
     )
 

@@ -1,7 +1,7 @@
-"""Decides whether stored work may be reused: by a resumed run, a merge, a decision, a suite or a training.
+"""Compares the record of stored work with what is requested, for `halo_forge.runs.resuming.staleness` and for merges.
 
-A text may be reused if the same model was asked the same, and a verdict if the same judge had the same problem. Most
-functions return what has changed, in words for the user, so an empty list means yes. Nothing here reads a run's files.
+Most functions return what has changed, in words for the user, so an empty list means that nothing has. Nothing here
+reads a run's files.
 
 Runs up to version 1.2 have no digests (`runs.resuming.digests`). Their problems are compared by the hashes that they
 have, which lack the names that the tests add to a prompt, an agent's files, and the reference.
@@ -36,27 +36,34 @@ def run_differences(a: RunRecord, b: RunRecord) -> list[str]:
     return [*(_generation_differences(a, b) or style_differences(a, b)), *judging_differences(a, b)]
 
 
-def text_changes(stored: RunRecord, requested: RunRecord) -> list[str]:
-    """Why the stored texts do not answer what is requested."""
+def reworded(stored: ProblemsRecord, requested: RunRecord) -> list[str]:
+    """The ids of the requested problems for which the model would now be asked something else."""
+    return _changed(*_own_prompts(stored, requested), (stored.asked, requested.problems.asked))
+
+
+def text_changes(stored: RunRecord, requested: RunRecord, refused: Container[str]) -> list[str]:
+    """Why the stored texts do not answer what is requested. `refused` are the `reworded` problems that count."""
     settings = _generation_differences(stored, requested)
-    there, now = stored.problems, requested.problems
-    pairs = [(there.prompts, now.prompts)]
-    if requested.sampling.prompt_revision not in (None, FIRST_PROMPT_REVISION) and not requested.protocol:
-        pairs.append((there.forms, now.forms))  # see `SamplingSettings.treats_prompt_as_code`
-    if own := _problem_changes("prompt or sampling", *pairs):
-        return own + settings
+    if own := [name for name in _changed(*_own_prompts(stored.problems, requested)) if name in refused]:
+        return [_of_problems("prompt or sampling", own), *settings]
 
     # A digest cannot say what has changed, so it comes last.
+    others = [name for name in reworded(stored.problems, requested) if name in refused]
     what = "the tested names or the files given to the model, in the prompt"
-    return settings or _problem_changes(what, (there.asked, now.asked))
+    return settings or ([_of_problems(what, others)] if others else [])
 
 
-def verdict_changes(stored: RunRecord, requested: RunRecord) -> list[str]:
-    """Why the stored texts might get other verdicts now."""
-    there, now = stored.problems, requested.problems
-    tests = _problem_changes("tests", (there.hashes, now.hashes), (there.forms, now.forms))
-    problems = tests or _problem_changes("reference or test settings", (there.judged, now.judged))
-    return judging_differences(stored, requested) + problems
+def has_other_files(stored: RunRecord, requested: RunRecord) -> bool:
+    """Whether the hashes of two runs' local models show other weights, or another configuration of them."""
+    there, now = ((run.model.sha256, run.model.config_sha256) for run in (stored, requested))
+    return bool(there[0] and now[0]) and there != now
+
+
+def _own_prompts(stored: ProblemsRecord, requested: RunRecord) -> list[_HashPair]:
+    pairs: list[_HashPair] = [(stored.prompts, requested.problems.prompts)]
+    if requested.sampling.prompt_revision not in (None, FIRST_PROMPT_REVISION) and not requested.protocol:
+        pairs.append((stored.forms, requested.problems.forms))  # see `SamplingSettings.treats_prompt_as_code`
+    return pairs
 
 
 def changed_problems(stored: ProblemsRecord, requested: ProblemsRecord) -> list[str]:
@@ -164,6 +171,14 @@ def check_weights(stored: RunRecord, fingerprint: JSONObject, *, other_address: 
     return ModelChanges(unchecked=f"{what}, because {why}; {advice}")
 
 
+def with_new_evidence(stored: RunRecord, requested: RunRecord) -> RunRecord:
+    """`stored` with what else the server now shows of the same weights, so that the next check can use it."""
+    before, now = stored.model.fingerprint or {}, requested.model.fingerprint or {}
+    if now.keys() <= before.keys() or compare_fingerprints(before, now).match is not Match.SAME:
+        return stored
+    return replace(stored, model=replace(stored.model, fingerprint=now | before))
+
+
 def content_of(base: Path) -> dict[str, str] | None:
     """What identifies the model that a training starts from, wherever it is; ``None`` if it is not there."""
     if not has_whole_weights(base):
@@ -176,9 +191,8 @@ def _changed(*pairs: _HashPair) -> list[str]:
     return list(dict.fromkeys(changed))
 
 
-def _problem_changes(what: str, *pairs: _HashPair) -> list[str]:
-    changed = _changed(*pairs)
-    return [f"{what} of {pluralise(len(changed), 'problem')}, such as '{changed[0]}'"] if changed else []
+def _of_problems(what: str, ids: list[str]) -> str:
+    return f"{what} of {pluralise(len(ids), 'problem')}, such as '{ids[0]}'"
 
 
 def _generation_differences(*runs: RunRecord) -> list[str]:

@@ -7,7 +7,7 @@ import math
 import platform
 import threading
 import time
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
@@ -38,7 +38,7 @@ from halo_forge.tasks.image_needs import require_tools
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, Sample, TestStyle, Turn, Verdict
 from halo_forge.types.events import Listener, Note, NoteKind
-from halo_forge.verifiers import special_judge
+from halo_forge.verifiers import flag_files, special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.config import ALWAYS_RECORDED, JudgeConfig
 from halo_forge.verifiers.names import BUILT_IN_NAMES
@@ -151,6 +151,10 @@ class Judging:
             **protocol,
         }
 
+    def tools_of(self, language: Language) -> Collection[str]:
+        """The names of those `tools` that judge a language."""
+        return self.verifier.prepare(frozenset({language})).keys()
+
     def added_to(self, settings: RunRecord) -> RunRecord:
         """`settings` with the problems and the `identity` of this judge."""
         problems = {"name": self.problems.name, **self.problems.summary()}
@@ -242,6 +246,7 @@ def open_judging(
         tools |= dependency_versions(opened.tasks, problems, listener, config.python)
         if settings.cluster is None or settings.uses_ray:  # a server has tools of its own, and does not state these
             tools |= opened.tasks.tool_versions(problems.problems)
+        tools |= flag_files.as_tool(config.compile_flags or ())
         special_judge.prepare(problems.problems)
         check_frameworks(opened.tasks.programs, problems.problems)
         workers = settings.worker_count

@@ -15,7 +15,7 @@ from typing import Any
 
 from halo_forge._util.caching.cache import file_sha256
 from halo_forge.comparison.decision import Decision
-from halo_forge.errors import JudgedDifferently, ModelError, StoreError, UserError
+from halo_forge.errors import ModelError, StoreError, UserError
 from halo_forge.experiments.check import CheckRequest, check_in_child
 from halo_forge.experiments.decide import check_size, decide
 from halo_forge.experiments.decide_settings import DecideSettings
@@ -164,11 +164,7 @@ def export_model(
         listener(Note("the prompts are the same; the check starts"))
         check_settings: JSONObject = {"output": folder / _CHECK, "model_name": (source.name, name)}
         settings = DecideSettings(**check.settings.given() | check_settings)
-        try:
-            decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)
-        except JudgedDifferently:  # its advice is --rejudge, which this command lacks
-            settings = settings.model_copy(update={"rejudge": True})
-            decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)
+        decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)
     return ModelExport(name, gguf, comparison, folder / _MODELFILE, decision)
 
 

@@ -19,7 +19,6 @@ from halo_forge._util.privacy import without_home
 from halo_forge.errors import (
     HOW_TO_RESUME,
     ChildHung,
-    JudgedDifferently,
     ModelError,
     PhaseFailed,
     PhaseNeedsNewRun,
@@ -51,7 +50,7 @@ from halo_forge.store.identity import started_run, stored_record
 from halo_forge.store.lines import decode_judged, decode_line, encode_document, encode_line, intact_lines
 from halo_forge.store.ownership import set_aside
 from halo_forge.store.record import ModelRecord, RunRecord
-from halo_forge.store.resume import has_outdated_verdicts
+from halo_forge.store.resume import other_revisions
 from halo_forge.training import child
 from halo_forge.training.checkpoints import CHECKPOINTS, Checkpoints
 from halo_forge.training.job import (
@@ -364,7 +363,7 @@ class PhaseRunner:
         """Whether the final test is still to come, and will have another judge than this stored result."""
         if self.paths.final.exists() or not RunFiles.of(self.paths.baseline).run.exists():
             return False
-        return has_outdated_verdicts(RunFiles.of(output))
+        return bool(other_revisions(RunFiles.of(output)))
 
     def _base_on_fallback(self) -> ModelRecord | None:
         """The base model, if no faster engine ran it. Later phases then don't try one, and don't repeat why."""
@@ -429,10 +428,7 @@ class PhaseRunner:
         spec = spec_class(**settings, samples=samples, k=k_values(samples), output=output, rejudge=rejudge)
         is_repeated = not rejudge and is_complete(output, allow_unjudged=True)
 
-        try:
-            result = self._run(spec, rounds)
-        except JudgedDifferently:  # the plan is unchanged, so a tool was updated; training has no --rejudge
-            result = self._run(spec.model_copy(update={"rejudge": True}), rounds)
+        result = self._run(spec, rounds)
         record: JSONObject = {"samples": _count_samples(RunFiles.of(output).samples)}  # the result lacks later rounds
         if result.total_unscored and not for_training:
             record |= {"unscored": result.total_unscored, "problems": self._left_out(spec, result, is_repeated)}

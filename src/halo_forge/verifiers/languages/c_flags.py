@@ -34,10 +34,8 @@ def with_flags(spec: CompiledLanguage, user_flags: tuple[str, ...]) -> CompiledL
     header_paths: list[Path] = []
     library_paths: list[Path] = []
     for option, value in _split_options(user_flags):
-        is_library_file = not option and _is_library(value)
-        is_for_linker = option in _LINKER_OPTIONS or is_library_file
-        value_is_path = option in (*_HEADER_OPTIONS, "-L") or is_library_file
-        if value_is_path and (path := _host_path(value)) is not None:
+        is_for_linker = option in _LINKER_OPTIONS or (not option and _is_library(value))
+        if (path := _path_in(option, value)) is not None:
             value = str(path)
             directory = path if path.is_dir() else path.parent
             refuse_home(path, directory)
@@ -55,6 +53,18 @@ def with_flags(spec: CompiledLanguage, user_flags: tuple[str, ...]) -> CompiledL
         has_shadow_memory=not sanitizers.isdisjoint(_SHADOW_MEMORY_SANITIZERS),
     )
     return configured.with_libraries_in(library_paths)
+
+
+def named_paths(flags: Sequence[str]) -> Iterator[tuple[str, Path]]:
+    """The files and directories of this machine that the flags name, each with its option."""
+    for option, value in _split_options(flags):
+        if (path := _path_in(option, value)) is not None:
+            yield option, path
+
+
+def _path_in(option: str, value: str) -> Path | None:
+    is_path = option in (*_HEADER_OPTIONS, "-L") or (not option and _is_library(value))
+    return _host_path(value) if is_path else None
 
 
 def _split_options(arguments: Sequence[str]) -> Iterator[tuple[str, str]]:

@@ -14,18 +14,14 @@ from halo_forge.models.remote.connecting.http import ObjectReader, RetryPolicy, 
 from halo_forge.models.remote.discovery import lm_studio, servers
 from halo_forge.models.remote.failures import RequestRejected, count_in
 from halo_forge.models.remote.services import LOCAL_SERVICES, SERVICES, Service
-from halo_forge.types import JSONObject
 
 _ONE_ATTEMPT = RetryPolicy(timeout_s=10.0, max_outage_s=0.0)  # most users run at most one of these servers
 
 
 class LocalModel(NamedTuple):
-    """`weights` has the keys of its `halo_forge.models.remote.discovery.fingerprint`."""
-
     service: Service
     name: str
     size_bytes: int | None
-    weights: JSONObject
 
     @property
     def short_name(self) -> str:
@@ -67,10 +63,7 @@ async def _ollama_models(client: ServerClient) -> list[LocalModel]:
         name = str(entry.get("name"))
         capabilities = (await client.try_json(f"{client.root}/api/show", {"model": name})).get("capabilities")
         if not isinstance(capabilities, list) or "completion" in capabilities:
-            weights = {"digest": entry.get("digest")}
-            models.append(
-                LocalModel(SERVICES["ollama"], name.removesuffix(":latest"), count_in(entry, "size"), weights)
-            )
+            models.append(LocalModel(SERVICES["ollama"], name.removesuffix(":latest"), count_in(entry, "size")))
     return models
 
 
@@ -78,7 +71,7 @@ async def _lm_studio_models(client: ServerClient) -> list[LocalModel]:
     await servers.list_models(client)  # unlike its own lists, every version has this one, so a failure is reported
     listed = await lm_studio.language_models(client)
     return [
-        LocalModel(SERVICES["lmstudio"], name, model.weights.get("size"), model.weights)
+        LocalModel(SERVICES["lmstudio"], name, model.weights.get("size"))
         for name, model in listed.items()
         if name == model.key
     ]

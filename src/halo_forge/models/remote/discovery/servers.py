@@ -276,6 +276,7 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
         card.get("supported_parameters") or None,
         card.get("billing_model_name"),
     )  # OpenRouter, Mistral
+    weights_path = card.get("root") if kind is VLLM else props.get("model_path")
     deployments = await litellm_deployments(client, card) if cards else []
     return ServedModel(
         name,
@@ -293,7 +294,7 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
         slots=count_in(props, "total_slots") or None,
         template=ChatTemplate(template, **tokens) if isinstance(template, str) else None,
         file=_local_file(props.get("model_path"), facts.get("size")) if client.is_local else None,
-        weights_path=str(card["root"]) if kind is VLLM and card.get("root") else None,
+        weights_path=str(weights_path) if weights_path else None,
         facts=facts,
         parallel=parallel,
         rules=_rules(client, kind, name),
