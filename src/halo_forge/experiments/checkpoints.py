@@ -179,7 +179,9 @@ def _of_deleted_checkpoints(
 ) -> list[Result]:
     """The stored results of deleted checkpoints (``save_total_limit``) that can be compared with the `latest` one."""
     kept = []
-    for file in _former_runs(suite):
+    for file in _stored_checkpoints(Path(latest.path).parent):
+        if file.stem in suite.models:
+            continue  # it is in the table already, even if the trainer has just deleted it
         with suppress(ResultFileError, IndexError):  # a JSON file of another kind has no result
             result = load_results([file]).results[0]
             if (_run_folder(suite) / file.stem).exists() or result.unfinished is not None:

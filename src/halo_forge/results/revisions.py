@@ -96,6 +96,8 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     output = f"{samples.rpartition(_SAMPLES)[0]}-rejudged.json"
     prompts = _prompts_argument(result, compared)
     arguments = [samples, "--prompts", prompts, *judging_options(result), "--output", output]
+    if os.path.exists(output):  # `benchmark score` would refuse it if the samples have changed since
+        arguments.append("--fresh")
     # `benchmark score` knows only the first try, judges every sample of the file, and gives no shard to merge.
     gives_other_result = result.max_tries > 1 or _has_other_samples(result, samples) or bool(result.run_record.shard)
     if gives_other_result or not all(map(str.isprintable, arguments)):

@@ -24,7 +24,7 @@ import transformers
 
 from e2e.conftest import CommandLine
 from halo_forge._util.processes.child import Child
-from halo_forge.errors import JudgedDifferently, ModelError, StoreError, UserError
+from halo_forge.errors import ModelError, StoreError, UserError
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.gguf_export.compare import accepted_conversations, compare_prompts
@@ -172,20 +172,6 @@ def test_a_mistake_in_the_check_of_another_tools_file_sets_nothing_aside(
     with pytest.raises(UserError, match="unknown verifier"):
         export_model(spec, check, print, threading.Event())
     assert os.listdir(tmp_path) == ["out"]
-
-
-def test_a_check_with_another_judge_keeps_its_answers(
-    model: Path, made: ModelExport, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def decide(models: object, prompts: str, settings: DecideSettings, *_: object) -> object:
-        if not settings.rejudge:
-            raise JudgedDifferently("judge them again with --rejudge")
-        return settings.output
-
-    monkeypatch.setattr("halo_forge.training.exporting.model.decide", decide)
-    spec = ModelExportSpec(model=model, gguf=made.gguf, output=tmp_path)
-    check = ExportCheck.of("composed:60", {"margin": 50})
-    assert export_model(spec, check, print, threading.Event()).decision == str(tmp_path / "check")
 
 
 @pytest.mark.parametrize("kept_bytes", [0, -5000])

@@ -19,6 +19,7 @@ from halo_forge.errors import Cancelled, ModelError, UserError
 from halo_forge.experiments.checkpoints import (
     _by_step,
     _of_deleted_checkpoints,
+    _set_other_trainings_aside,
     as_suite,
     measure_curve,
     plan_curve,
@@ -136,15 +137,15 @@ def test_the_checkpoints_of_an_earlier_training_do_not_come_back_after_fresh(mon
     write_problems(["a"])
     monkeypatch.setattr("halo_forge.models.registry.missing_packages_for", lambda engine: [])
     cancel = threading.Event()
-    measured(900)
+    measured(90)
     shutil.rmtree("out")
     Path("p.jsonl").rename("moved.jsonl")
     with pytest.raises(UserError):  # a refused command sets nothing aside
         measured(100, fresh=True)
     Path("moved.jsonl").rename("p.jsonl")
-    assert measured(100) == ["checkpoint-100", "checkpoint-900"]
+    assert measured(100) == ["checkpoint-90", "checkpoint-100"]
     assert measured(100, fresh=True) == measured(100) == ["checkpoint-100"]
-    assert Path("results/suite/p/checkpoint-900.samples.jsonl.old-1").exists()
+    assert Path("results/suite/p/checkpoint-90.samples.jsonl.old-1").exists()
 
     shutil.rmtree("out")
     with pytest.raises(Cancelled):  # before the first sample
@@ -173,10 +174,10 @@ def fake_suite(monkeypatch: pytest.MonkeyPatch, step: int, **settings: Any) -> S
 
 @pytest.mark.usefixtures("calls")
 def test_fresh_sets_aside_the_stopped_run_of_a_deleted_checkpoint(monkeypatch: pytest.MonkeyPatch) -> None:
-    cancel, suite = threading.Event(), fake_suite(monkeypatch, 900)
+    cancel, suite = threading.Event(), fake_suite(monkeypatch, 90)
     with pytest.raises(Cancelled):
         measure_curve(suite, lambda event: cancel.set() if isinstance(event, Progress) else None, cancel)
-    assert (pending := Path("results/suite/p/checkpoint-900.pending.jsonl")).exists()
+    assert (pending := Path("results/suite/p/checkpoint-90.pending.jsonl")).exists()
 
     comparison, _ = measure_curve(suite := fake_suite(monkeypatch, 100), print, threading.Event())
     assert [row.result.name for row in comparison.rows] == ["checkpoint-100"]
@@ -202,23 +203,14 @@ def test_the_order_of_steps_holds_if_the_base_is_a_checkpoint_too() -> None:
     assert _by_step([base, kept, deleted]) == [base, deleted, kept]
 
 
-def test_a_deleted_checkpoint_is_found_from_another_working_directory(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    checkpoint(20), stored("checkpoint-10", "out/checkpoint-10"), stored("checkpoint-5", "other/checkpoint-5")
-    latest = stored("checkpoint-20", "out/checkpoint-20")
-    monkeypatch.chdir("results")
-    suite = as_suite(tmp_path / "out", None, {"prompts": "demo"}, print)
-    kept = _of_deleted_checkpoints(suite, latest.model_copy(update={"path": "checkpoint-20.json"}), 1, print)
-    assert [result.name for result in kept] == ["checkpoint-10"]
-
-
 def test_a_checkpoint_that_is_deleted_during_the_measurement_is_not_added_twice() -> None:
     first, _ = checkpoint(10), checkpoint(20)
     suite = as_suite(Path("out"), None, {"prompts": "demo"}, print)
     stored("checkpoint-10", "out/checkpoint-10")
     shutil.rmtree(first)
-    assert _of_deleted_checkpoints(suite, stored("checkpoint-20", "out/checkpoint-20"), 1, print) == []
+    assert (
+        _of_deleted_checkpoints(suite, stored("checkpoint-20", "out/checkpoint-20"), 1, print, threading.Event()) == []
+    )
 
 
 @pytest.mark.parametrize(("k", "names"), [(1, ["checkpoint-10"]), (5, [])])
@@ -228,14 +220,21 @@ def test_a_deleted_checkpoint_needs_enough_samples_for_k(k: int, names: list[str
     stored("checkpoint-10", "out/checkpoint-10")
     Path("results/checkpoint-15.json").write_text('{"kind": "halo-forge comparison"}')
     latest = stored("checkpoint-20", "out/checkpoint-20", samples=5)
-    assert [result.name for result in _of_deleted_checkpoints(suite, latest, k, print)] == names
+    assert [result.name for result in _of_deleted_checkpoints(suite, latest, k, print, threading.Event())] == names
 
 
-def test_a_checkpoint_of_another_training_with_the_same_folder_name_is_not_taken_for_a_deleted_one() -> None:
-    shutil.copytree(checkpoint(10), "second/out/checkpoint-20")
-    stored("checkpoint-10", "out/checkpoint-10")
-    suite = as_suite(Path("second/out"), None, {"prompts": "demo"}, print)
-    assert _of_deleted_checkpoints(suite, stored("checkpoint-20", "second/out/checkpoint-20"), 1, print) == []
+@pytest.mark.parametrize(("source", "is_kept"), [("out", True), ("second/out", False)])
+def test_a_deleted_checkpoint_is_known_by_its_folder_from_any_working_directory(
+    source: str, is_kept: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    checkpoint(20), Path("elsewhere").mkdir()
+    monkeypatch.chdir("elsewhere")
+    file = write_result(
+        Path("results/out/demo/checkpoint-10.json"), [(1, 1)], **{"run.model.source": f"{source}/checkpoint-10"}
+    )
+
+    _set_other_trainings_aside(as_suite(tmp_path / "out", None, {"prompts": "demo"}, print), print)
+    assert (file.exists(), Path("results/out/demo.old-1/checkpoint-10.json").exists()) == (is_kept, not is_kept)
 
 
 def test_each_shard_has_its_own_folder_unless_the_benchmark_has_one() -> None:

@@ -97,9 +97,7 @@ def test_the_command_names_the_results_own_problems(stored: str) -> None:
 
 def test_there_is_no_command_that_would_lose_the_tries_or_find_no_samples(stored: str) -> None:
     with_tries = result(0, path=stored, tries=2, sampling={})
-    assert how_to_judge_again(with_tries, []) == (
-        "to judge it again, repeat its command with --rejudge, if that was benchmark run"
-    )
+    assert how_to_judge_again(with_tries, []) == ("to judge it again, repeat its command, unless that was a training")
     assert "measure it again" in how_to_judge_again(result(0, path="alone.json"), [])
 
 
@@ -142,7 +140,7 @@ def test_the_command_has_the_home_directory_in_flags(stored: str, monkeypatch: p
 
 def test_a_shard_gets_no_command_whose_result_could_not_be_merged(stored: str) -> None:
     shard = result(0, path=stored, shard={"number": 1, "count": 2})
-    assert how_to_judge_again(shard, []) == "to judge it again, repeat its command with --fresh"
+    assert how_to_judge_again(shard, []) == "to judge it again, repeat its command"
 
 
 @pytest.mark.parametrize("prompts", ["elsewhere.jsonl", "tasks", "sets/mine"])
@@ -167,7 +165,7 @@ def test_the_command_takes_another_results_set_only_if_it_has_the_same_problems(
     assert f"--prompts {prompts} " in how_to_judge_again(old, [old, other])
 
 
-def test_only_a_run_of_benchmark_score_is_told_to_start_over() -> None:
+def test_only_a_run_of_benchmark_score_is_told_to_repeat_its_command() -> None:
     (scored,), (lines,) = caveats_of(result(0, NOW, samples_file={})), caveats_of(result(0, NOW))
-    assert "--fresh" in scored.advice
+    assert scored.advice == "repeat the command that judged them"
     assert lines.advice == "give the samples to benchmark score"

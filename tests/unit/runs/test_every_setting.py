@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from halo_forge.comparison.checks import obstacles, setting_differences
-from halo_forge.errors import JudgedDifferently, UserError, option_of
+from halo_forge.errors import UserError, option_of
 from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, NodeJob
 from halo_forge.judge.cluster.servers import ServerCluster
@@ -81,18 +81,15 @@ def test_a_setting_of_the_judge_is_recorded_resumed_and_compared(
 ) -> None:
     folder, before = baseline
     shutil.copytree(folder, tmp_path, dirs_exist_ok=True)
-    with pytest.raises(JudgedDifferently):
-        run(tmp_path, "base.json", **changed(name))
-
-    after = run(tmp_path, "base.json", rejudge=True, **changed(name))
+    after = run(tmp_path, "base.json", **changed(name))
+    assert (tmp_path / "base.samples.jsonl.old-1").exists()
     assert run(tmp_path, "base.json", **changed(name)).run == after.run
     assert len(obstacles([before, after])) == 1
     assert option_of(name) in how_to_judge_again(after, [after])
     is_always_named = name in ("time_limit", "memory_limit")  # their defaults depend on the set
     assert (option_of(name) in how_to_judge_again(before, [before])) is is_always_named
     assert list(judging_options(after)) != list(judging_options(before))
-    with pytest.raises(JudgedDifferently):
-        run(tmp_path, "base.json")
+    assert not obstacles([before, run(tmp_path, "base.json")])
 
 
 @pytest.mark.parametrize("name", OF_JUDGING)

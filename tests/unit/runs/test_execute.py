@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import Cancelled, EngineError, JudgedDifferently, ModelError, PhaseFailed
+from halo_forge.errors import Cancelled, EngineError, ModelError, PhaseFailed
 from halo_forge.models import registry
 from halo_forge.problems import load_problems
 from halo_forge.results import load_results
@@ -164,13 +164,12 @@ def test_another_temperature_gets_a_ready_output() -> None:
     assert refusal(run, samples=1, temperature=0.25).endswith("such as --output r-t0.25.json")
 
 
-def test_other_sampling_needs_fresh_and_other_tests_need_rejudge() -> None:
+def test_other_sampling_needs_fresh_and_other_tests_give_new_verdicts() -> None:
     run(samples=1)
     assert refusal(run, seed=1) == other_run("sampling.seed: 0 there, 1 now")
 
     write_problems("ab", cases=[{"expected_output": "no"}])
-    assert "(tests of 2 problems, such as 'a')" in refusal(run, kind=JudgedDifferently)
-    result, events = run(samples=1, rejudge=True)
+    result, events = run(samples=1)
     assert (passes(result), events.counts()) == ({"a": (1, 0), "b": (1, 0)}, [(2, None, 0), (2, None, 2)])
     assert [line["passed"] for line in read_lines("r.samples.jsonl.old-1")] == [True, True]
 

@@ -116,9 +116,7 @@ def test_the_file_may_grow_between_sessions_but_not_change() -> None:
     message = other_run("samples_file: sample 1 of 'b' has changed")
     assert refusal(run, samples_file="s.jsonl") == refusal(plan, samples_file="s.jsonl") == message
     assert passes(run(samples_file="s.jsonl", fresh=True)[0])["b"] == (2, 0)
-    assert refusal(run, samples_file="s.jsonl", time_limit=1).endswith(
-        "judge all its samples again with --fresh, which keeps the old verdicts"
-    )
+    assert run(samples_file="s.jsonl", time_limit=1)[1].counts() == [(3, None, 0), (3, None, 3)]
 
 
 def test_a_sample_without_a_verdict_may_be_replaced() -> None:

@@ -32,7 +32,7 @@ from support.servers.serving import serving
 
 pytestmark = pytest.mark.usefixtures("folder")
 
-NOTE = f"note: the judge now has revision {JUDGE_REVISION}, so the stored samples get new verdicts"
+NOTE = f"note: all answers are judged again, because the judge now has revision {JUDGE_REVISION}; no answer is lost"
 
 
 def test_a_resumed_run_judges_its_answers_again_and_asks_only_for_the_missing_ones(
@@ -68,13 +68,6 @@ def test_a_dry_run_counts_the_answers_and_none_of_their_verdicts() -> None:
     assert (planned.generated, planned.judged, planned.completion_tokens) == (4, 0, 0)
 
 
-def test_other_settings_of_the_judge_are_still_refused() -> None:
-    run()
-    store_as_old_judge()
-    assert "judged with other settings" in refusal(run, time_limit=3, kind=JudgedDifferently)
-    assert not Path("r.samples.jsonl.old-1").exists()
-
-
 def test_other_weights_are_still_refused() -> None:
     def listing(parameters: int) -> dict[str, object]:
         card = {"id": "tiny", "owned_by": "llamacpp", "meta": {"n_params": parameters}}
@@ -103,11 +96,10 @@ def test_a_stored_answer_to_a_cut_prompt_is_drawn_again() -> None:
     assert not any(line.get("anomalies") for line in read_lines("r.samples.jsonl"))
 
 
-def test_a_scored_file_is_judged_again_with_the_same_settings_only() -> None:
+def test_a_scored_file_is_judged_again() -> None:
     write_lines("s.jsonl", [{"task_id": "a", "solution": text} for text in (RIGHT, WRONG)])
     run(samples_file="s.jsonl")
     store_as_old_judge(outcome="accepted")
-    assert "judged with other settings" in refusal(run, samples_file="s.jsonl", time_limit=3)
     assert plan(samples_file="s.jsonl").runs[0].judged == 0
 
     result, events = run(samples_file="s.jsonl")

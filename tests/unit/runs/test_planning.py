@@ -298,8 +298,7 @@ def test_a_model_that_is_not_downloaded_is_planned_and_checked_without_opening_i
     assert dry_run.with_downloads(only, [replace(download, size_bytes=100)]).warnings == only.warnings
 
     assert refusal(plan, seed=1) == other_run("sampling.seed: 0 there, 1 now")
-    assert "was judged with other settings (limits.cpu_s: 5.0 there, 3.0 now)" in refusal(plan, time_limit=3)
-    assert plan(time_limit=3, rejudge=True).runs[0].generated == 4
+    assert [(one.generated, one.judged) for one in plan(time_limit=3).runs] == [(4, 0)]
     assert plan(seed=1, fresh=True).runs[0].judged == 0
     assert refusal(plan, concurrency=2, kind=ModelError).startswith("--concurrency is for servers")
     assert refusal(plan, engine_option="a=1", kind=ModelError).startswith("--engine-option is for the engines")

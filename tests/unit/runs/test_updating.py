@@ -13,7 +13,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 import halo_forge as hf
-from halo_forge.errors import JudgedDifferently, StoreError
+from halo_forge.errors import StoreError
 from halo_forge.runs.execute import execute
 from halo_forge.runs.updating import update_spec
 from halo_forge.store import files as disk
@@ -105,7 +105,5 @@ def test_its_refusals_advise_only_its_own_options() -> None:
     write_problems("ab")
     write_answers(a=[RIGHT, RIGHT], b=[RIGHT, WRONG])
     run()
-    assert refusal(update, time_limit=9, kind=JudgedDifferently).endswith("again, add --rejudge")
-
     write_problems("ab", prompt="Say something else.")
     assert refusal(update, rejudge=True, kind=StoreError).endswith("with --prompts, or measure the model again")

@@ -13,6 +13,7 @@ from halo_forge.store import RunFiles, RunStore, Times
 from halo_forge.store import files as disk
 from halo_forge.store.changes import Changes, progress_after
 from halo_forge.store.identity import stored_record
+from halo_forge.store.record import ProblemsRecord
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Sample
 from halo_forge.types.episode import AgentFormat, Ending, Episode, Step
@@ -23,7 +24,15 @@ STEPS = (Step("a reply"),)
 def open_run(output: Path, task_hash: str = "first", prompt: str = "first", max_steps: int = 1) -> RunStore:
     problems = {"hashes": {"t": task_hash}, "prompts": {"t": prompt}, "unedited": {"t": "first"}}
     identity = {"problems": problems, "sampling": {"agent": {"max_steps": max_steps}}}
-    return RunStore.open(output, identity, reconcile=lambda files, stored, requested: requested)
+    changes = changes_to(RunFiles.of(output), ProblemsRecord.of(problems))
+    return RunStore.open(output, identity, reconcile=lambda files, stored, now: now, find_changes=lambda: changes)
+
+
+def changes_to(files: RunFiles, requested: ProblemsRecord) -> Changes:
+    stored, task = stored_record(files).problems, frozenset("t")
+    if stored.prompts != requested.prompts:
+        return Changes(requested=requested, reworded=task)
+    return Changes() if stored.hashes == requested.hashes else Changes(requested=requested, retested=task)
 
 
 def work_of(store: RunStore) -> tuple[list[int], list[int]]:
@@ -48,7 +57,7 @@ def test_episodes_stay_for_other_tests_and_wait_for_their_own_prompt(output: Pat
     first = stored_record(files).problems
     assert work_of(open_run(output, "fewer tests")) == ([0], [1])
     assert work_of(open_run(output, "reworded", "other")) == ([], [])
-    assert list(progress_after_edits(files, stored_record(files).problems, first).waiting) == [("t", 0)]
+    assert list(progress_after(files, stored_record(files), changes_to(files, first)).waiting) == [("t", 0)]
     assert work_of(open_run(output)) == ([0], [1])
     assert not files.shelf.exists()
 

@@ -257,7 +257,7 @@ class Resumption:
         adds_tools = requested.tools.keys() - stored.tools.keys()  # they were installed since
         adds_samples = requested.samples_file != stored.samples_file
         adds_hashes = not stored.problems.hashes  # merge needs them
-        is_judged_anew = stale.has_other_judge or stale.changes.rejudged or not keeps_verdicts
+        is_judged_anew = stale.has_other_judge or stale.redoes_verdicts or not keeps_verdicts
         if adds_problems or adds_tools or adds_samples or adds_hashes or is_judged_anew:
             return _extended_identity(resumed, requested, hashes, stale, keeps_verdicts)
         return resumed

@@ -18,6 +18,7 @@ from halo_forge.models.remote.engine import OpenAIEngine
 from support.servers.serving import Act, Body, serving
 
 STEPS = [{"a": -0.5, "b": -1.5, "z": -9.0}, {"c": -0.1, "d": -3.0}]
+BLOBS, TUNED = {"blobs": "a", "modelfile": "x"}, {"file": "a", "adapters": [1.0]}
 
 
 def moved(by: float) -> dict[str, Any]:
@@ -36,7 +37,20 @@ def moved(by: float) -> dict[str, Any]:
         (moved(0), moved(0.05), Match.UNSURE),
         ({"path": "a"} | moved(0), {"path": "b"} | moved(0.05), Match.OTHER),
         ({"path": "a"} | moved(0), {"path": "b"} | moved(0), Match.SAME),  # the directory was moved
-        ({"path": "a"}, {"path": "b"}, Match.UNSURE),
+        ({"path": "a"}, {"path": "b"}, Match.OTHER),
+        ({"path": "a"} | moved(0), {"path": "b"}, Match.UNSURE),  # a dry run, which generates nothing
+        ({"file": "a", "path": "a"} | moved(0), {"file": "a", "path": "b"} | moved(0.05), Match.UNSURE),
+        ({"adapters": []} | moved(0), {"adapters": [1.0]} | moved(0.05), Match.OTHER),
+        (TUNED | {"path": "a"} | moved(0), TUNED | {"path": "b"} | moved(0.05), Match.OTHER),
+        (TUNED | {"adapter_files": ["a"]}, TUNED | {"adapter_files": ["b"]}, Match.OTHER),
+        ({"quantization": "Q8_0", "size": 1}, {"quantization": "Q8_0", "size": 1}, Match.UNKNOWN),
+        ({"replies": list("abc")}, {"replies": list("abc")}, Match.SAME),
+        ({"replies": list("abc")}, {"replies": list("abx")}, Match.UNSURE),
+        ({"replies": list("abc")}, {"replies": list("xyz")}, Match.OTHER),
+        (BLOBS | {"digest": "a"}, BLOBS | {"digest": "b"}, Match.SAME),  # another num_ctx
+        (BLOBS | {"digest": "a"}, BLOBS | {"digest": "b", "modelfile": "y"}, Match.OTHER),
+        (BLOBS | {"digest": "a"}, BLOBS | {"digest": "a", "modelfile": "y"}, Match.SAME),  # another Ollama
+        ({"digest": "a"}, BLOBS | {"digest": "b"}, Match.OTHER),
         (moved(0), {"logprobs": [{"x": -0.1, "y": -5.0}]}, Match.OTHER),
         # The rest of the text follows from the first token, where two candidates were nearly tied.
         (

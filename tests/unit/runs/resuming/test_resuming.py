@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from halo_forge.errors import JudgedDifferently
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.rows import read_row
@@ -113,8 +112,7 @@ def test_a_prompt_with_samples_may_not_turn_from_code_into_prose() -> None:
 
 def test_in_the_first_revision_a_prompt_that_seems_code_affects_only_verdicts() -> None:
     store_run(identity_of(problem_set(replace(A, prompt_seems_code=True))))
-    assert "judge them again with --rejudge" in refusal(resumed, problem_set(A))
-    assert list(resumed(problem_set(A), rejudge=True)[0].waiting_keys) == [("a", 0)]
+    assert list(resumed(problem_set(A))[0].waiting_keys) == [("a", 0)]
 
 
 def test_starting_over_without_an_identity_leaves_no_file_in_the_way() -> None:
@@ -153,16 +151,11 @@ def test_a_result_whose_samples_were_deleted_is_kept_as_a_backup() -> None:
     assert read_json("r.json.old-1") == earlier
 
 
-def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
+def test_other_texts_make_another_run_even_with_rejudge() -> None:
     store_run(identity_of(problem_set(A, B)))
     reworded = problem_set(replace(A, prompt="New."), B)
     assert refusal(resumed, reworded, {"model": MODEL | {"sha256": "x"}, "verifier": "gcc"}, rejudge=True) == other_run(
-        'prompt or sampling of 1 problem, such as \'a\'; model.sha256: "abc" there, "x" now; verifier: "auto" there, '
-        '"gcc" now'
-    )
-    assert refusal(resumed, problem_set(replace(A, tests="y")), {"verifier": "gcc"}, kind=JudgedDifferently) == (
-        'the run of r.run.json was judged with other settings (verifier: "auto" there, "gcc" now; tests of 1 problem, '
-        "such as 'a'); start over with --fresh, or keep its texts, and judge them again with --rejudge"
+        'prompt or sampling of 1 problem, such as \'a\'; model.sha256: "abc" there, "x" now'
     )
 
 
@@ -193,7 +186,7 @@ def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id
     store_run(identity_of(problem_set(misread, B)) | {"format": 2}, name="1")
     store, notes = resumed(problem_set(A, source="p.csv", ids_by_position={"1": "a"}))
     why = "the tests have changed, or this version reads the problems differently"
-    assert notes == [f"note: {why}, so the stored samples are judged again"]
+    assert notes == [f"note: all answers are judged again, because {why}; no answer is lost"]
     assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
     assert store.identity["problems"] == identity_of(problem_set(A, B))["problems"]
     assert store.identity["format"] == 2  # b has not been compared yet
@@ -285,7 +278,7 @@ def test_the_language_of_another_verifier_is_no_misreading() -> None:
     store_run(identity_of(problem_set(CPP)) | {"format": 5})
     as_rust = problem_set(replace(CPP, language=Language.RUST, language_is_inferred=True))
     assert refusal(resumed, as_rust, {"verifier": "rust"}, verifier="rust") == other_run(
-        'prompt or sampling of 1 problem, such as \'a\'; verifier: "auto" there, "rust" now'
+        "prompt or sampling of 1 problem, such as 'a'"
     )
 
 

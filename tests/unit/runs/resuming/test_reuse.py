@@ -22,7 +22,6 @@ from support.runs.running import (
     WRONG,
     read_json,
     read_lines,
-    refusal,
     run,
     write_answers,
     write_lines,
@@ -107,8 +106,7 @@ def test_a_changed_reference_needs_new_verdicts() -> None:
     write_answers(a=[RIGHT])
     run()
     write_problems("a", solution="echo ok")
-    assert "(reference or test settings of 1 problem, such as 'a')" in refusal(run)
-    run(rejudge=True)
+    assert "because the tests have changed ('a')" in run()[1].notes[0]
     assert run()[0].solved == 1
 
 
