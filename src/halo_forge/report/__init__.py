@@ -1,6 +1,6 @@
 """Presents results: at a terminal, in a notebook, as HTML, JSON, CSV, Markdown or LaTeX, and as figures.
 
-- `content` builds the sentences and table cells that several formats share.
+- `content` builds the sentences and table cells that several formats share, and all `sections` of one result.
 - `terminal` shows them with rich, and `files` writes JSON, CSV, Markdown, LaTeX and figures.
 - `html` builds the report page, `view` serves it during a run, and `tracking` logs to MLflow, W&B and others.
 
@@ -11,5 +11,6 @@ OFFERED = """
     content.agent_text content.caveat_text content.numbers content.plan_text content.raft_text content.ranking_text
     content.training_plan_text files.atif files.comparison_formats files.figures files.table_formats html notebook
     terminal.comparison terminal.console terminal.decision terminal.progress terminal.raft terminal.result
-    terminal.samples tracking.base tracking.logged tracking.post tracking.record view.catalogue view.server view.site
+    terminal.samples terminal.sentences tracking.base tracking.logged tracking.post tracking.record view.catalogue
+    view.server view.site
 """

@@ -263,7 +263,7 @@ def test_hardware_that_was_measured() -> None:
     assert "peak memory gb" in page
     assert "generation: cpu energy wh" in page
     assert "Not measured: gpu energy wh (there is no GPU)." in page
-    assert "the GPU was used by others too." in page
+    assert page.count("the GPU was used by others too") == 1
     assert 'aria-label="Memory of the run (GiB)"' in page
     assert "GPU power" not in page
 

@@ -1,6 +1,6 @@
 """What a result's table says about each outcome."""
 
-from halo_forge.report.terminal.result import OUTCOME_MEANINGS
+from halo_forge.report.content.sections.rates import OUTCOME_MEANINGS
 from halo_forge.types import Outcome
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from halo_forge.problems.jsonl import StoredProblem, to_stored
 from halo_forge.problems.projects.commits import commit_project
-from halo_forge.report.terminal.review import Review
+from halo_forge.report.content.review import Review
 from halo_forge.results.near_misses import NearMiss, _distance, _near_miss
 from halo_forge.tasks.project.verifier import _failure_details
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict

@@ -15,7 +15,8 @@ from rich.console import Console
 from halo_forge.comparison import compare
 from halo_forge.metrics import Metric
 from halo_forge.problems.base import ProblemSet
-from halo_forge.report.content.comparison_text import Cell, _tokens_cell
+from halo_forge.report.content.cells import Cell
+from halo_forge.report.content.comparison_text import _tokens_cell
 from halo_forge.report.html.effort import _effort
 from halo_forge.report.terminal.result import render
 from halo_forge.results.schema import Result, Unfinished

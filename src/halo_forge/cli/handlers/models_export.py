@@ -15,6 +15,7 @@ from halo_forge.host import program, shell_join, shell_quote
 from halo_forge.models.weights.gguf import file_size
 from halo_forge.report.content.caveat_text import CaveatLine
 from halo_forge.report.terminal.decision import render, to_json
+from halo_forge.report.terminal.sentences import labelled
 from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import JSONObject
@@ -34,7 +35,7 @@ def run_export(options: ModelExportOptions) -> int:
         return GateOutcome.FAILED.exit_status
     console.print("The file has the model's tokenizer, chat template and end token.")
     for remark in export.comparison.remarks:
-        console.print(CaveatLine(Severity.WARNING, remark))
+        console.print(labelled(CaveatLine(Severity.WARNING, remark)))
     if export.decision is not None:
         console.print()
         console.print(render(export.decision))

@@ -59,13 +59,12 @@ def effort_lines(result: Result) -> Iterator[str]:
         yield f"files that the model saw, of {judged}: {first_few([f'{path} in {count}' for path, count in seen], 5)}"
     if agent.with_removed_files is not None:
         yield f"--without-files removed files in {agent.with_removed_files} of {judged}"
-    errors = pluralise(agent.format_errors, "format error")
-    yield (
-        f"steps: a median of {agent.median_steps:g} per episode, at most {agent.max_steps}; "
-        f"{pluralise(agent.commands, 'command')}, {errors}"
-    )
-    if tokens.prompt and tokens.completion is not None:
-        episodes = result.total_episodes
+    if agent.median_steps is not None:
+        yield (
+            f"steps: a median of {agent.median_steps:g} per episode, at most {agent.max_steps}; "
+            f"{pluralise(agent.commands, 'command')}, {pluralise(agent.format_errors, 'format error')}"
+        )
+    if tokens.prompt and tokens.completion is not None and (episodes := result.total_episodes):
         cached = "" if tokens.cached is None else f" ({tokens.cached / tokens.prompt:.0%} from the cache)"
         yield (
             f"tokens per episode: {tokens.prompt / episodes:,.0f} in{cached}, {tokens.completion / episodes:,.0f} out; "

@@ -8,8 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from rich.text import Text
-
 from halo_forge._util.verbose import is_verbose
 from halo_forge.types import Caveat
 from halo_forge.types.caveat_kinds import CAVEAT_KINDS, Severity, caveat_kind, is_hint
@@ -22,7 +20,6 @@ if TYPE_CHECKING:
 
 SMALL_SHARE = 0.01  # of the samples, so a point of pass@1
 _NEAR_ZERO = 0.1  # the share of passing samples below which the set-up is suspect
-_STYLES = {Severity.FAULT: "bold red", Severity.WARNING: "yellow", Severity.NOTE: "dim", Severity.HINT: "cyan"}
 _LABELS = {Severity.NOTE: "note", Severity.HINT: "hint"}
 
 
@@ -39,12 +36,6 @@ class CaveatLine(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.label}: {self.sentence}"
-
-    def __rich__(self) -> Text:
-        text = Text.assemble((f"{self.label}: ", _STYLES[self.severity]), self.sentence)
-        if "`halo-forge " in self.sentence:  # a command can't be pasted if we break it into lines
-            text.no_wrap, text.overflow = True, "ignore"
-        return text
 
 
 def _is_note(caveat: Caveat) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.checks import common_problems
@@ -61,6 +61,17 @@ def outcome_bars(results: Sequence[Result], evidences: Sequence[ResultEvidence])
         if counts := {outcome: n for outcome in Outcome if (n := counts_by_name.get(outcome.value, 0))}:
             bars[result.name] = Counter(counts)
     return bars
+
+
+def as_listed(compared: Comparison | Leaderboard) -> Comparison | Leaderboard:
+    """What a page lists the samples of. A single benchmark is listed as itself, with its own ids and categories."""
+    if isinstance(compared, Comparison) or len(compared.benchmarks) != 1:
+        return compared
+    (part,) = compared.benchmarks.values()
+    rows = {row.result.name: row for row in part.rows}
+    if rows.keys() != set(compared.models):
+        return compared
+    return replace(part, rows=tuple(rows[model] for model in compared.models))
 
 
 def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:

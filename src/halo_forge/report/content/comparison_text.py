@@ -6,19 +6,18 @@ say how many problems would be needed to find out.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
 
 from halo_forge.comparison.lost_samples import lost_clause
 from halo_forge.comparison.types import ALPHA, Comparison, Pair, Place, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.content.agent_text import is_agent
+from halo_forge.report.content.cells import UNKNOWN, Cell, Table, rate_cell, without_empty_columns
 from halo_forge.report.content.cut_text import cut_clause, how_to_finish, measure_within_limit
 from halo_forge.report.content.numbers import (
     format_bound,
     format_bounds,
     format_count,
-    format_interval,
     format_p,
     format_percent,
     format_points,
@@ -36,11 +35,9 @@ from halo_forge.report.content.ranking_text import (
 from halo_forge.results.other_tools.trials import own_score
 from halo_forge.results.schema import EndingCount
 from halo_forge.results.tries import first_try
-from halo_forge.types import Estimate
 from halo_forge.types.episode import Ending
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
-UNKNOWN = "n/a"
 OWN_SCORE = "Inspect's score"
 _MAX_LISTED_PROBLEMS = 6
 _Z_95 = 1.96  # half of a 95% interval, in standard errors
@@ -272,28 +269,6 @@ def _detectable_gaps(pair: Pair) -> str:
     return f"{problems} problems are too few to detect any gap reliably"
 
 
-@dataclass(frozen=True, slots=True)
-class Cell:
-    """A table cell.
-
-    Attributes:
-        below: a second line, such as the value's interval.
-        tone: ``better``, ``worse`` or ``leading`` to highlight the value.
-        number: what a page sorts the cell by.
-        rate: the rate that the cell shows, which a page can draw as a bar.
-    """
-
-    value: str
-    below: str = ""
-    tone: str = ""
-    number: float | None = None
-    rate: Estimate | None = None
-
-
-Table = list[dict[str, Cell]]
-"""Rows of cells by the title of their column. The first column has the names."""
-
-
 def comparison_table(comparison: Comparison) -> Table:
     """A row for each result, without empty columns. A gate or a ranking has no columns of differences."""
     has_totals_only = any(row.samples is None for row in comparison.rows)
@@ -343,19 +318,6 @@ def _difference_and_p(comparison: Comparison, name: str) -> tuple[Cell, Cell]:
     return difference, Cell(format_p(pair.p_holm), number=pair.p_holm)
 
 
-def without_empty_columns[Value: str | Cell](
-    table: Sequence[Mapping[str, Value]], keep: Container[str] = ()
-) -> list[dict[str, Value]]:
-    """The table without the columns in which no value is known. The first column and those in `keep` always stay."""
-
-    def is_known(cell: Value) -> bool:
-        return (cell.value if isinstance(cell, Cell) else cell) not in ("", UNKNOWN)
-
-    first, *others = table[0]
-    titles = [first, *(title for title in others if title in keep or any(is_known(row[title]) for row in table))]
-    return [{title: row[title] for title in titles} for row in table]
-
-
 def endings_table(comparison: Comparison) -> Table:
     """A row for each agent, with a column for each way in which episodes ended; empty without agents."""
     agents = {row.result.name: row.result.agent for row in comparison.rows if row.result.agent is not None}
@@ -399,14 +361,6 @@ def rank_cell(place: Place | None) -> Cell:
     if place.may_be_best:
         return Cell(str(place.rank), LEADING, "leading", place.rank)
     return Cell(str(place.rank), number=place.rank)
-
-
-def rate_cell(estimate: Estimate) -> Cell:
-    """A rate with its interval."""
-    if estimate.is_only_range:
-        return Cell(format_percent(estimate), "verdicts are missing")
-    interval = format_interval(estimate) if estimate.low is not None else ""
-    return Cell(format_percent(estimate), interval, number=estimate.value, rate=estimate)
 
 
 def energy_cell(energy_wh: float | None) -> Cell:

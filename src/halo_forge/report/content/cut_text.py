@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
-
-from rich.console import Group, RenderableType
-from rich.text import Text
 
 from halo_forge._util.privacy import with_home
 from halo_forge.comparison.cut_answers import chosen_limit, cut_counts
@@ -21,16 +17,6 @@ from halo_forge.results.tries import first_try
 from halo_forge.types.episode import LIMIT_ENDINGS, AgentFormat, Ending
 
 _LIMIT_NAMES = {Ending.STEP_LIMIT: "step limit", Ending.CONTEXT_FULL: "context", Ending.COST_LIMIT: "cost limit"}
-_COMMAND = re.compile(r" `(halo-forge [^`]*)`[.,] ?")
-
-
-def with_whole_commands(sentences: str, style: str = "", label: Text | str = "") -> RenderableType:
-    """Sentences for a terminal. Each command gets a line of its own, unbroken, so that it can be pasted."""
-    first, *rest = _COMMAND.split(sentences)
-    lines = [Text.assemble(label, (first, style))]
-    for command, after in zip(rest[::2], rest[1::2], strict=True):
-        lines += [Text(f"  {command}", no_wrap=True, overflow="ignore"), Text(after, style)]
-    return Group(*filter(None, lines))
 
 
 def measure_within_limit(comparison: Comparison) -> str:

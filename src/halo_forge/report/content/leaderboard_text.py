@@ -8,17 +8,14 @@ from functools import partial
 
 from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.errors import pluralise
+from halo_forge.report.content.cells import UNKNOWN, Cell, Table, rate_cell
 from halo_forge.report.content.comparison_text import (
     OWN_SCORE,
-    UNKNOWN,
-    Cell,
-    Table,
     open_verdict,
     other_judges_headline,
     own_score_cell,
     pass_at_k_cell,
     rank_cell,
-    rate_cell,
 )
 from halo_forge.report.content.numbers import NO_ESTIMATE
 from halo_forge.report.content.ranking_text import leaders, ranking_headline, shows_ranks, table_order

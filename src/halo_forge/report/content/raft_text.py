@@ -11,7 +11,8 @@ from pathlib import Path
 
 from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.report.content.caveat_text import CaveatLine, named_caveat_lines, severity_of
-from halo_forge.report.content.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
+from halo_forge.report.content.cells import UNKNOWN, Cell, Table, rate_cell
+from halo_forge.report.content.comparison_text import energy_cell
 from halo_forge.report.content.numbers import (
     format_bounds,
     format_p,

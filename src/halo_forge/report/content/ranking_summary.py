@@ -16,7 +16,8 @@ from halo_forge.report.content.caveat_text import (
     ending_of,
     named_caveat_lines,
 )
-from halo_forge.report.content.comparison_text import OWN_SCORE, UNKNOWN, Cell, comparison_table
+from halo_forge.report.content.cells import UNKNOWN, Cell
+from halo_forge.report.content.comparison_text import OWN_SCORE, comparison_table
 from halo_forge.report.content.effort_text import effort_sentences
 from halo_forge.report.content.leaderboard_text import open_verdicts, score_tables
 from halo_forge.report.content.ranking_text import group_of, is_in_rank_order, leaders, shows_differences, shows_ranks

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.resources import COSTS, RESOURCES, SHOWN_RESOURCES, TIMES, Resource, TradeOff
 from halo_forge.comparison.resources import trade_offs as trade_offs_of
-from halo_forge.report.content.comparison_text import UNKNOWN, Cell, Table
+from halo_forge.report.content.cells import UNKNOWN, Cell, Table
 from halo_forge.report.content.numbers import format_dollars, format_percent, format_significant
 from halo_forge.report.content.ranking_text import table_order
 from halo_forge.types import JSONObject

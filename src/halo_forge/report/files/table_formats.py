@@ -7,13 +7,8 @@ from collections.abc import Iterator
 from halo_forge.comparison import Comparison, GateOutcome, Leaderboard
 from halo_forge.errors import pluralise
 from halo_forge.report.content.caveat_text import remark_line
-from halo_forge.report.content.comparison_text import (
-    OWN_SCORE,
-    Table,
-    against_baseline,
-    comparison_table,
-    endings_table,
-)
+from halo_forge.report.content.cells import Table
+from halo_forge.report.content.comparison_text import OWN_SCORE, against_baseline, comparison_table, endings_table
 from halo_forge.report.content.gate_text import gate_lines
 from halo_forge.report.content.leaderboard_text import legend, score_tables
 from halo_forge.report.content.ranking_summary import compared_lines, practical_lines

@@ -1,10 +1,11 @@
 """Builds a single HTML file with results and samples. It needs no network, no other file and no server.
 
 - `build`: the page's content, from a `Comparison` (of one or several results) and their stored samples
+- `analyses`, `effort`: the cards below the samples. Those of one result are laid out from `content.sections`
 - `leaderboard`: the content for several models on several benchmarks
 - `raft`: the same for a RAFT run; such a page has no list of samples
 - `runs`: the list of runs, for `halo-forge view`, which serves the same pages without the texts of the samples
-- `episodes`: an agent's sections, and its episodes as data
+- `episodes`: an agent's episodes as data, and the tasks to review
 - `markdown`, `task_starts`: parsed Markdown, and the one-line preview of each prompt
 - `charts`, `scatter`: the charts, as SVG within the page
 - `packing`: the samples as data within the page, cut if necessary
@@ -31,7 +32,8 @@ from markupsafe import Markup
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
-from halo_forge.report.content.comparison_text import Cell, without_empty_columns
+from halo_forge.report.content.cells import Cell, without_empty_columns
+from halo_forge.report.content.chart_data import as_listed
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
@@ -57,6 +59,7 @@ def evidences_of(
     comparison: Comparison | Leaderboard, read: Callable[[Result], ResultEvidence] = evidence_of
 ) -> list[ResultEvidence]:
     """The stored samples and problems for each row of a report. `read` returns those of one result."""
+    comparison = as_listed(comparison)
     if isinstance(comparison, Leaderboard):
         return [joined_evidence(comparison.results(model), read) for model in comparison.models]
     return [read(row.result) for row in comparison.rows]

@@ -18,22 +18,18 @@ from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.content.agent_text import is_agent
 from halo_forge.report.content.caveat_text import CaveatLine, remark_line
-from halo_forge.report.content.chart_data import curves, outcome_bars, results_by_model
+from halo_forge.report.content.cells import UNKNOWN, Cell, rate_cell
 from halo_forge.report.content.comparison_text import (
     DISTINGUISHABLE,
-    OWN_SCORE,
-    UNKNOWN,
-    Cell,
     against_baseline,
     comparison_table,
     per_problem_lines,
-    rate_cell,
     rerun_sentence,
     verdict,
 )
 from halo_forge.report.content.cut_text import measure_within_limit
 from halo_forge.report.content.gate_text import gate_lines
-from halo_forge.report.content.numbers import NO_ESTIMATE, format_interval, format_percent, format_period, format_points
+from halo_forge.report.content.numbers import format_percent, format_period, format_points
 from halo_forge.report.content.ranking_summary import (
     HOW_TESTED,
     ScoreLine,
@@ -43,23 +39,21 @@ from halo_forge.report.content.ranking_summary import (
 )
 from halo_forge.report.content.ranking_text import shows_ranks
 from halo_forge.report.content.resource_text import score_title
-from halo_forge.report.content.tries_text import gain_lines
+from halo_forge.report.content.sections.rates import rate_section
 from halo_forge.report.html import charts
-from halo_forge.report.html.effort import effort_section, hardware_section, resource_section, trade_off_sections
-from halo_forge.report.html.episodes import endings_section, failure_section, review_section
-from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, transposed
+from halo_forge.report.html.analyses import analyses, rates_of
+from halo_forge.report.html.effort import trade_off_sections
+from halo_forge.report.html.parts import Section, Table, element
 from halo_forge.results.other_tools.trials import own_score
 from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.results.reading.unfinished import is_running
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
-from halo_forge.results.tries import first_try, solved_in_any_try
-from halo_forge.types import Caveat, Outcome
+from halo_forge.types import Caveat
 from halo_forge.types.caveat_kinds import Severity
 
 MAX_SETTING_CHARS = 160
 _MIN_STAGES = 3  # the fewest training stages for which a curve is drawn
-_MAX_TABLE_KS = 12  # maximum number of k values in the table of a curve
 _HASH = re.compile(r"(?:^| )[0-9a-f]{16}$")  # at the end of a setting, as in "humaneval 3fa9c2d10b7e4a55"
 _UNSET_VALUES = ("", "null", "[]", "{}")
 
@@ -134,29 +128,10 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     has_verdict = has_several_results and comparison.gate is None  # a gate's sentences replace the verdict
     has_evidence = has_verdict and len(rows) == 2 and not comparison.unfinished
     missing_data = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
-    after_samples = (
-        outcome_section(results_by_model(comparison), evidences),
-        _tries_section(rows),
-        endings_section(rows),
-        failure_section([row.result for row in rows], evidences),
-        review_section([row.result for row in rows]),
-        _category_section(comparison),
-        _pass_at_k_section(comparison),
-        resource_section(comparison),
-        effort_section(rows, evidences),
-        hardware_section(rows),
-    )
-    figures = [] if has_several_results else list(_figures(rows[0]))
     content = Content(
         title=title,
         headline=_headline(comparison) if has_verdict else _single_headline(comparison) or subject,
         subline=" · ".join(_subline(rows)),
-        scores=[
-            ScoreLine(name, cell, name != "compile rate")
-            for name, cell in figures
-            if cell.rate and cell.number is not None
-        ],
-        tiles=[(name, cell) for name, cell in figures if cell.rate is None],
         summary=_summary(comparison) if has_several_results else (),
         evidence=_evidence(*against_baseline(comparison)[0]) if has_evidence else "",
         gate=gate_lines(comparison),
@@ -167,10 +142,24 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         notes=[*(f"{name}: {gap}" if has_several_results else gap for name, gap in missing_data), *cuts],
         models=names,
         sections=list(_stage_sections(comparison)),
-        after_samples=[section for section in after_samples if section is not None],
+        after_samples=analyses(comparison, evidences),
         settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
     )
-    return with_scores(content, comparison) if has_several_results else content
+    return with_scores(content, comparison) if has_several_results else _with_rates(content, rows[0])
+
+
+def _with_rates(content: Content, row: Row) -> Content:
+    """Add the first screen of a page of one result. Its rates become bars, and its other figures tiles."""
+    table = rate_section(row.result, rates_of(row), is_detailed=True).table
+    scores, tiles = [], []
+    for name, value, *_ in (cells.values() for cells in table):
+        if value.rate is None or value.number is None:
+            tiles.append((name.value, Cell(value.value, name.below)))
+        else:
+            label = element("span", name.value) + element("small", name.below)
+            scores.append(ScoreLine(label, rate_cell(value.rate), is_leading=bool(value.tone)))
+    name_title, value_title, *_ = table[0] if table else content.score_titles
+    return replace(content, scores=scores, tiles=tiles, score_titles=(name_title, value_title))
 
 
 def with_scores(content: Content, compared: Comparison | Leaderboard) -> Content:
@@ -249,32 +238,6 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
         yield f"verifier {verifier}"
 
 
-def _figures(row: Row) -> Iterator[tuple[str, Cell]]:
-    """The main figures of one result. The rates become bars, and the others tiles."""
-    if (own := own_score(row.result)) is not None:
-        yield OWN_SCORE, rate_cell(replace(NO_ESTIMATE, value=own))
-    known = {k: estimate for k, estimate in row.pass_at_k.items() if estimate.value_or_lowest is not None}
-    only_first = list(row.pass_at_k.items())[:1]  # if no pass@k is known, one tile says why
-    for k, estimate in known.items() or only_first:
-        unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem" if row.total != 0 else "no verdict yet")
-        title = f"pass@{k} so far" if row.result.is_partial else f"pass@{k}"
-        yield title, unknown if estimate.value_or_lowest is None else rate_cell(estimate)
-    yield from ((name, rate_cell(estimate)) for name, estimate in row.metrics.items())
-    result = first_try(row.result)
-    if (official := result.swe_bench) is not None and official.official_rate is not None:
-        of_all = f"{official.resolved} resolved of {official.asked}, judged or not"
-        yield "official rate", Cell(f"{official.official_rate:.1%}", of_all)
-    if result.agent is not None:
-        yield "steps", Cell(f"{result.agent.median_steps or 0:g}", f"median; at most {result.agent.max_steps}")
-    elif not is_agent(result):  # an agent's compile rate mostly counts empty patches
-        yield "compile rate", rate_cell(row.compile_rate)
-    solved = "compiled" if result.judged_by == "compile" else "solved"
-    if (solved_later := solved_in_any_try(result)) is not None:
-        yield solved, Cell(f"{solved_later} of {row.total}", f"problems; {result.solved} at the first try")
-    elif row.solved is not None and row.total is not None and row.samples != row.total:  # else pass@1 says it
-        yield solved, Cell(f"{row.solved} of {row.total}", "problems, by any sample")
-
-
 def _summary(comparison: Comparison) -> Table:
     rows = comparison_table(comparison)
     if len(rows) > 2:
@@ -299,7 +262,7 @@ def page_caveats(compared: Comparison | Leaderboard, results: Mapping[str, Resul
         yield from (CaveatLine(Severity.FAULT, reason) for reason in compared.forced)
 
     running = set(map(_running_caveat, results.values()))  # `progress_of_running` shows these
-    # The page of one benchmark has an `endings_section`.
+    # The page of one benchmark has a table of endings.
     yield from compared_lines(compared, has_endings=isinstance(compared, Comparison), without=running)
 
     # Without a sandbox, the programs could have changed their tests, or anything else.
@@ -325,31 +288,6 @@ def _running_caveat(result: Result) -> Caveat | None:
     return next((caveat for caveat in result.caveats if caveat.kind == "unfinished"), None)
 
 
-def _tries_section(rows: Sequence[Row]) -> Section | None:
-    table: list[dict[str, str | Cell]] = []
-    verdicts = []
-    for position, row in enumerate(rows):
-        result = first_try(row.result)
-        name_cell = {"result": row.result.name} if len(rows) > 1 else {}
-        for number, counts in result.all_tries.items() if result.later_tries else ():
-            rate = result.rates.get(f"pass_after_{number}", NO_ESTIMATE)
-            tokens = {"tokens in": counts.prompt_tokens, "tokens out": counts.completion_tokens}
-            table.append(
-                {
-                    **name_cell,
-                    "try": str(number),
-                    "passed": f"{counts.passed:,} of {counts.samples:,}",
-                    "pass so far": rate_cell(rate),
-                    **{title: UNKNOWN if count is None else f"{count:,}" for title, count in tokens.items()},
-                    "": charts.interval_bar(rate, position),
-                }
-            )
-        if lines := " ".join(gain_lines(result)):
-            verdicts.append(f"{row.result.name}: {lines}" if name_cell else lines)
-    note = " ".join(["A sample that failed got feedback and answered again.", *verdicts])
-    return Section("tries", "Tries", note=note, table=table, open_table=True) if table else None
-
-
 def _stage_sections(comparison: Comparison) -> Iterator[Section]:
     numbers = stage_numbers([row.result for row in comparison.rows])
     numbered = [(number, row) for number, row in zip(numbers, comparison.rows, strict=True) if number is not None]
@@ -360,71 +298,6 @@ def _stage_sections(comparison: Comparison) -> Iterator[Section]:
     if chart := charts.stages_chart(comparison.measure(), scores):
         note = "In the order of training, with 95% intervals. The table above says which differences are real."
         yield Section("stages", "Stages of training", [chart], note)
-
-
-def _pass_at_k_section(comparison: Comparison) -> Section | None:
-    lines = [curve for curve in curves(comparison) if curve.points]
-    ks = sorted({k for curve in lines for k in curve.points})
-    if len(ks) < 2:  # a single pass@k is already shown at the top of the page
-        return None
-    if len(ks) > _MAX_TABLE_KS:  # pick evenly spaced ones
-        ks = sorted({ks[round(i * (len(ks) - 1) / (_MAX_TABLE_KS - 1))] for i in range(_MAX_TABLE_KS)})
-    table: Table = [
-        {"": curve.name, **{f"pass@{k}": rate_cell(curve.points.get(k, NO_ESTIMATE)) for k in ks}} for curve in lines
-    ]
-    note = "The chance that at least one of k samples is right, with 95% intervals for new problems of this kind."
-    if len(ks) < charts.MIN_POINTS:
-        return Section("curves", "pass@k", note=note, table=transposed(table), open_table=True)
-    return Section("curves", "pass@k", [charts.pass_at_k_chart(lines)], note, transposed(table), has_model_colours=True)
-
-
-def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> Section | None:
-    """The section with a bar of outcomes for each result; ``None`` if no outcomes are known."""
-    bars = outcome_bars(results, evidences)
-    if not bars:
-        return None
-    present = {o: o.value.replace("_", " ") for o in Outcome if any(o in counts for counts in bars.values())}
-    table: list[dict[str, str | Cell]] = []
-    for name, counts in bars.items():
-        cells = {title: Cell(f"{counts[o]:,}", f"{counts[o] / counts.total():.1%}") for o, title in present.items()}
-        table.append({"": name, **cells})
-    has_tries = any(count.tries for result in results for count in (first_try(result).problems or {}).values())
-    return Section(
-        "outcomes",
-        "Outcomes",
-        [charts.outcome_chart(bars)],
-        "How the first tries were judged." if has_tries else "How the samples were judged.",
-        transposed(table),
-        legend=[(f"o-{outcome.value}", filter_link(name, outcome=outcome)) for outcome, name in present.items()],
-    )
-
-
-def _category_section(comparison: Comparison) -> Section | None:
-    if not comparison.categories:
-        return None
-    table: list[dict[str, str | Cell]] = []
-    for category in comparison.categories:
-        title = Cell(filter_link(category.name, category=category.name), pluralise(category.problems, "problem"))
-        if 1 < len(comparison.rows) <= MAX_COLUMNS:  # a column for each result; otherwise, a row for each
-            rates = {row.result.name: category.pass_at_k.get(row.result.name) for row in comparison.rows}
-            cells = {name: Cell(UNKNOWN) if rate is None else rate_cell(rate) for name, rate in rates.items()}
-            table.append({"": title, **cells})
-            continue
-        for number, row in enumerate(comparison.rows):
-            estimate = category.pass_at_k.get(row.result.name)
-            if estimate is None:
-                continue
-            table.append(
-                {
-                    "category": title if number == 0 else "",
-                    **({"result": row.result.name} if len(comparison.rows) > 1 else {}),
-                    comparison.measure(): format_percent(estimate),
-                    "95% interval": format_interval(estimate),
-                    "": charts.interval_bar(estimate, number),
-                }
-            )
-    note = f"{comparison.measure()} by category. Differences between categories are shown, not tested."
-    return Section("categories", "Categories", note=note, table=table, open_table=True)
 
 
 def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, Sequence[str], bool]]:

@@ -8,6 +8,7 @@ A table beside each chart has the same data.
 from __future__ import annotations
 
 import math
+import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,8 +17,8 @@ from markupsafe import Markup
 
 from halo_forge.report.content.chart_data import Curve
 from halo_forge.report.content.numbers import format_interval, format_percent
-from halo_forge.report.html.parts import element, points
-from halo_forge.report.terminal.result import OUTCOME_MEANINGS
+from halo_forge.report.content.sections.rates import OUTCOME_MEANINGS
+from halo_forge.report.html.parts import element, filter_address, points
 from halo_forge.types import Estimate, Outcome
 
 MIN_POINTS = 5  # with fewer points than this, a table says the same in less space
@@ -25,9 +26,9 @@ _WIDTH, _HEIGHT = 480, 300
 _LEFT, _RIGHT, _TOP, _BOTTOM = 46, 14, 24, 40  # margins around the axes
 _COLOUR_COUNT = 8
 _MAX_SOLID_BANDS = 4  # with more results, the bands hide each other
-_LONGEST_LABEL = 44
+_LONGEST_LABEL = 36  # characters in a line, so that the number of samples fits beside it
 _MAX_STAGE_LABELS, _AXIS_CHARACTERS = 7, 64
-_BAR_ROW_HEIGHT, _BAR_HEIGHT = 46, 20  # the row includes the bar's label
+_LABEL_HEIGHT, _BAR_HEIGHT = 18, 20
 _TICKS_OF_K = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000)
 
 Lines = Mapping[str, Sequence[tuple[float, float]]]
@@ -103,26 +104,33 @@ def _dot(x: float, frame: _Frame, estimate: Estimate, name: str, style: str) -> 
     return element("circle", element("title", label_text), cx=x, cy=y, r=3.2, class_=f"dot {style}")
 
 
-def outcome_chart(bars: Mapping[str, Counter[Outcome]]) -> Markup:
-    """A bar for each result, divided by outcome."""
+def outcome_chart(bars: Mapping[str, Counter[Outcome]], *, is_comparison: bool = False) -> Markup:
+    """A bar for each result, divided by outcome. Each part is a link to its samples."""
     body: list[Markup] = []
-    for number, (name, counts) in enumerate(bars.items()):
-        top, x = number * _BAR_ROW_HEIGHT, 0.0
-        label = name if len(name) <= _LONGEST_LABEL else f"{name[: _LONGEST_LABEL - 1]}…"
-        body.append(_text(0, top + 14, label, "label"))
+    y = 0
+    for name, counts in bars.items():
+        for line in textwrap.wrap(name, _LONGEST_LABEL) or [""]:  # names often differ only at their ends
+            y += _LABEL_HEIGHT
+            body.append(_text(0, y - 4, line, "label"))
         noun = "sample" if counts.total() == 1 else "samples"  # `pluralise` has no thousands separator
-        body.append(_text(_WIDTH, top + 14, f"{counts.total():,} {noun}", "tick", "end"))
+        body.append(_text(_WIDTH, y - 4, f"{counts.total():,} {noun}", "tick", "end"))
+
+        x = 0.0
         for outcome, count in counts.items():
-            width = _WIDTH * count / counts.total()
             share = count / counts.total()
+            width = _WIDTH * share
             tooltip = f"{name}, {OUTCOME_MEANINGS[outcome]}: {count:,} of {counts.total():,} ({share:.1%})"
-            title = element("title", tooltip)
             style = f"seg o-{outcome.value}"
-            body.append(element("rect", title, x=x, y=top + 20, width=width, height=_BAR_HEIGHT, class_=style))
+            part = element(
+                "rect", element("title", tooltip), x=x, y=y + 2, width=width, height=_BAR_HEIGHT, class_=style
+            )
+            address = filter_address(outcome=outcome, model=[name] if is_comparison else [])
+            body.append(element("a", part, href=address, tabindex="-1"))  # the keyboard has the filters for this
             if width > 38:  # wide enough for its label
-                body.append(_text(x + width / 2, top + 34, f"{share:.0%}", f"on-{outcome.value}", "middle"))
+                body.append(_text(x + width / 2, y + 16, f"{share:.0%}", f"on-{outcome.value}", "middle"))
             x += width
-    return _svg("samples by outcome", body, len(bars) * _BAR_ROW_HEIGHT)
+        y += _BAR_HEIGHT + 8
+    return _svg("samples by outcome", body, y)
 
 
 def interval_bar(estimate: Estimate, number: int) -> Markup:

@@ -15,7 +15,7 @@ from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.errors import first_few
 from halo_forge.report.content.numbers import format_seconds, format_significant
 from halo_forge.report.content.ranking_text import leaders
-from halo_forge.report.content.resource_text import main_trade_offs, resource_table, score_title
+from halo_forge.report.content.resource_text import main_trade_offs, resource_table, score_title, shown_trade_offs
 from halo_forge.report.html import charts
 from halo_forge.report.html.parts import Section, transposed
 from halo_forge.report.html.scatter import scatter_chart
@@ -40,10 +40,17 @@ _SERIES_TITLES = {
 
 
 def resource_section(compared: Comparison | Leaderboard) -> Section | None:
-    """The score against size, memory, speed, energy and cost; ``None`` if the models differ in none of them."""
-    table = resource_table(compared)
-    note = "*: no other model beats this one in both."
-    return Section("resources", "Score against cost", note=note, table=table, open_table=True) if table else None
+    """The score against the resources that the first table lacks; ``None`` if the models differ in none of them."""
+    in_first_table = {trade_off.resource.title for trade_off in main_trade_offs(compared)}
+    others = {item.resource.title for item in shown_trade_offs(compared) if item.amounts_differ} - in_first_table
+    if not others:
+        return None
+    table = [
+        {title: cell for title, cell in row.items() if title not in in_first_table} for row in resource_table(compared)
+    ]
+    has_marks = any(cell.value.startswith("* ") for row in table for cell in row.values())
+    note = "*: no other model beats this one in both." if has_marks else ""
+    return Section("resources", "Score against other costs", note=note, table=table, open_table=True)
 
 
 def trade_off_sections(compared: Comparison | Leaderboard) -> Iterator[Section]:
@@ -60,8 +67,8 @@ def trade_off_sections(compared: Comparison | Leaderboard) -> Iterator[Section]:
 
 
 def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> Section | None:
-    """The section on tokens and time; ``None`` if nothing is known."""
-    efforts = [dict(_effort(row)) for row in rows]
+    """The histograms of tokens and time, and a table that compares several results; ``None`` if nothing is known."""
+    efforts = [dict(_effort(row)) if len(rows) > 1 else {} for row in rows]
     names = list(dict.fromkeys(itertools.chain(*efforts)))
     table = [
         {"": row.result.name, **{name: effort.get(name, "n/a") for name in names}}
@@ -70,11 +77,11 @@ def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> 
     tokens = [[float(a.sample.n_tokens) for a in e.answers if a.sample.n_tokens is not None] for e in evidences]
     cpu = [[a.verdict.cpu_s for a in e.answers if a.verdict.cpu_s is not None] for e in evidences]
     histograms = [
-        charts.line_chart("Samples (%) by generated tokens", _histogram(rows, tokens), "tokens of a sample"),
-        charts.line_chart("Samples (%) by CPU time", _histogram(rows, cpu), "CPU seconds of a program"),
+        charts.line_chart("Samples (%) by generated tokens", _histogram(rows, tokens), "tokens of a sample", 100),
+        charts.line_chart("Samples (%) by CPU time", _histogram(rows, cpu), "CPU seconds of a program", 100),
     ]
-    has_agent = any(row.result.agent is not None for row in rows)
-    shown = transposed(table, even_single_row=has_agent) if names else []  # too many metrics for one row
+    has_agent = bool(names) and any(row.result.agent is not None for row in rows)
+    shown = transposed(table) if names else []
     note = "Episodes can differ even with the same seed, because cached prompts and the output of commands vary."
     return _section("effort", "Tokens and time", histograms, shown, note=note if has_agent else "", open_table=True)
 
@@ -166,12 +173,14 @@ def hardware_section(rows: Sequence[Row]) -> Section | None:
         lines = {model: points.get(name, []) for model, points in series.items()}
         y_limit = 100.0 if name.endswith("_pct") else math.inf
         svg_charts.append(charts.line_chart(_SERIES_TITLES.get(name, name), lines, "measured seconds", y_limit))
-    remarks = list(dict.fromkeys(line for usage in hardware.values() for line in _remarks(usage)))
+    # The section of a single result has its notes among its lines.
+    notes = [f"{note}." for usage in hardware.values() for note in usage.notes] if len(rows) > 1 else []
+    remarks = list(dict.fromkeys([*notes, *(line for usage in hardware.values() for line in _not_measured(usage))]))
     return _section("hardware", "Hardware", svg_charts, table, remarks=remarks)
 
 
 def _measurements(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
-    """Nested hardware measurements as (label, text) pairs. Unknown values are left out; `_remarks` says why."""
+    """Nested hardware measurements as (label, text) pairs. Unknown values are left out; `_not_measured` says why."""
     for key, inner in value.items():
         name = prefix + key.replace("_", " ")
         if key in ("series", "reasons") or isinstance(inner, bool):
@@ -184,8 +193,7 @@ def _measurements(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[
             yield name, format_significant(float(inner), 4)
 
 
-def _remarks(hardware: Hardware) -> Iterator[str]:
-    yield from (f"{line}." for line in hardware.notes)
+def _not_measured(hardware: Hardware) -> Iterator[str]:
     missing: dict[str, list[str]] = {}
     for key, why in hardware.reasons.items():
         missing.setdefault(why, []).append(key.replace("_", " "))

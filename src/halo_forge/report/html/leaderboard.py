@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from halo_forge.comparison import Leaderboard
-from halo_forge.report.content.chart_data import results_by_model
+from halo_forge.report.content.chart_data import as_listed
 from halo_forge.report.content.comparison_text import against_baseline
 from halo_forge.report.content.gate_text import gate_lines
 from halo_forge.report.content.leaderboard_text import legend, score_tables
@@ -18,18 +18,16 @@ from halo_forge.report.content.ranking_summary import (
     scope,
 )
 from halo_forge.report.content.ranking_text import shows_differences
+from halo_forge.report.html.analyses import analyses
 from halo_forge.report.html.build import (
     Content,
     badge_and_sentence,
     flat_settings,
-    outcome_section,
     page_caveats,
     progress_of_running,
     setting_rows,
     with_scores,
 )
-from halo_forge.report.html.effort import resource_section
-from halo_forge.report.html.episodes import failure_section
 from halo_forge.report.html.parts import Section
 from halo_forge.results.reading.companion_files import ResultEvidence
 
@@ -42,15 +40,14 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
         metric = next(iter(table[0]))  # the title of the first column
         score_sections.append(Section(f"scores-{number}", metric, table=table, keyed=True, open_table=True))
 
+    before_gap = " on " if as_listed(board) is board else ": "  # a joined gap starts with its benchmark
     settings, missing_data = [], []
     for model, evidence in zip(board.models, evidences, strict=True):
         run_by_benchmark = {benchmark: result.run for benchmark, result in board.results(model).items()}
         settings.append(dict(flat_settings(run_by_benchmark)))
-        missing_data += [f"{model} on {gap}" for gap in evidence.gaps]  # a gap starts with its benchmark
+        missing_data += [f"{model}{before_gap}{gap}" for gap in evidence.gaps]
 
     results = {f"{model} on {name}": result for model in board.models for name, result in board.results(model).items()}
-    combined = results_by_model(board)
-    analyses = (outcome_section(combined, evidences), failure_section(combined, evidences), resource_section(board))
     content = Content(
         title=", ".join(board.benchmarks),
         headline=board.headline,
@@ -65,7 +62,7 @@ def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence],
         notes=[*missing_data, *cuts],
         models=board.models,
         sections=score_sections,
-        after_samples=[section for section in analyses if section is not None],
+        after_samples=analyses(board, evidences),
         settings=list(setting_rows(settings)),
     )
     return with_scores(content, board)

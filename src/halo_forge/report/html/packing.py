@@ -30,13 +30,13 @@ from halo_forge.errors import pluralise
 from halo_forge.models.messages import without_none
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.content.agent_text import ENDING_MEANINGS, FACT_LABELS
-from halo_forge.report.content.chart_data import results_by_model
+from halo_forge.report.content.chart_data import as_listed, results_by_model
 from halo_forge.report.content.ranking_text import table_order
+from halo_forge.report.content.sections.rates import OUTCOME_MEANINGS
 from halo_forge.report.content.transcript import changed_nothing, detail_of
 from halo_forge.report.html.episodes import episode_fields, outline_fields
 from halo_forge.report.html.markdown import with_trees
 from halo_forge.report.html.task_starts import task_starts
-from halo_forge.report.terminal.result import OUTCOME_MEANINGS
 from halo_forge.results.reading.companion_files import ResultEvidence, StoredAnswer, with_stored_ids
 from halo_forge.results.reading.unjudged import Stage, UnjudgedEpisode
 from halo_forge.results.schema import Result
@@ -84,7 +84,8 @@ def pack(
 def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> JSONObject:
     """The data for the page's list of problems: ids, previews of prompts, outcomes, episode outlines, and labels."""
     answers = _by_problem(evidences)
-    results = [with_stored_ids(first_try(result)) for result in results_by_model(comparison)]
+    listed = as_listed(comparison)
+    results = [with_stored_ids(first_try(result)) for result in results_by_model(listed)]
     unjudged = unjudged_rows(evidences)
     by_result = (result.problems or {} for result in results)
     names = dict.fromkeys(chain(*by_result, answers, (row["id"] for row in unjudged)))
@@ -94,7 +95,7 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
     return {
         "models": [result.name for result in results],
         "order": list(map(comparison.models.index, table_order(comparison))),
-        "hasBenchmarks": isinstance(comparison, Leaderboard),
+        "hasBenchmarks": isinstance(listed, Leaderboard),
         "letters": {letter: outcome.value for outcome, letter in _OUTCOME_LETTERS.items()},
         "words": OUTCOME_MEANINGS,
         "endings": ENDING_MEANINGS,

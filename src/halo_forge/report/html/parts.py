@@ -8,7 +8,8 @@ from urllib.parse import urlencode
 
 from markupsafe import Markup, escape
 
-from halo_forge.report.content.comparison_text import Cell
+from halo_forge.report.content.cells import Cell
+from halo_forge.report.content.sections.base import Line
 from halo_forge.report.escaping import printable
 
 MAX_COLUMNS = 6  # results that fit side by side
@@ -25,6 +26,7 @@ class Section:
         keyed: whether the table has a row for each result, in order, which is marked with that result's colour.
         has_model_colours: whether the charts use the results' colours, and so need a legend of the results.
         legend: CSS classes of other colours, with their meaning.
+        lines: the sentences below the table.
         remarks: details that few readers want, such as why something was not measured.
         open_table: whether the table is shown at once, not only on request.
         is_narrow: whether an open table leaves room for another section beside it.
@@ -40,6 +42,7 @@ class Section:
     keyed: bool = False
     has_model_colours: bool = False
     legend: Sequence[tuple[str, str]] = ()
+    lines: Sequence[Line] = ()
     remarks: Sequence[str] = ()
     open_table: bool = False
     is_narrow: bool = False
@@ -63,15 +66,19 @@ def element(name: str, *content: str, **attributes: str | float) -> Markup:
     return Markup("<{0}{1}>{2}</{0}>").format(Markup(name), attribute_markup, inner)
 
 
+def filter_address(**filters: str | Sequence[str]) -> str:
+    """The address of the list of samples with these filters, whose names are those of ``app/filters.js``."""
+    return f"#{urlencode(filters, doseq=True, errors='replace')}"
+
+
 def filter_link(text: str, **filters: str | Sequence[str]) -> Markup:
-    """A link to the list of samples with these filters, whose names are those of ``app/filters.js``."""
-    return element("a", text, href=f"#{urlencode(filters, doseq=True, errors='replace')}")
+    """A link to the `filter_address`."""
+    return element("a", text, href=filter_address(**filters))
 
 
-def transposed(table: Table, *, even_single_row: bool = False) -> Table:
+def transposed(table: Table) -> Table:
     """Transpose a table that has a row for each result. It is left as it is with one row, or with too many."""
-    min_rows = 1 if even_single_row else 2
-    if not min_rows <= len(table) <= MAX_COLUMNS:
+    if not 2 <= len(table) <= MAX_COLUMNS:
         return table
     names_title, *titles = table[0]
     return [{"": title, **{str(row[names_title]): row[title] for row in table}} for title in titles]

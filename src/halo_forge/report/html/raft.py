@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from halo_forge._util.truncate import excerpt, truncate
 from halo_forge.errors import pluralise
-from halo_forge.report.content.comparison_text import Cell, rate_cell
+from halo_forge.report.content.cells import Cell, rate_cell
 from halo_forge.report.content.numbers import format_percent, format_points
 from halo_forge.report.content.raft_text import (
     all_differences,

@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 from markupsafe import Markup
 
 from halo_forge.errors import pluralise
-from halo_forge.report.content.comparison_text import Cell, rate_cell
+from halo_forge.report.content.cells import Cell, rate_cell
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content
 from halo_forge.report.html.parts import element

@@ -18,21 +18,19 @@ from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.errors import pluralise
-from halo_forge.report.content.caveat_text import remark_line
+from halo_forge.report.content.caveat_text import CaveatLine, remark_line
+from halo_forge.report.content.cells import Cell, rate_cell
+from halo_forge.report.content.cells import Table as CellTable
 from halo_forge.report.content.comparison_text import (
-    Cell,
     against_baseline,
     best_first,
     comparison_table,
     conclusions,
     endings_table,
     per_problem_lines,
-    rate_cell,
     rerun_sentence,
     what_is_missing,
 )
-from halo_forge.report.content.comparison_text import Table as CellTable
-from halo_forge.report.content.cut_text import with_whole_commands
 from halo_forge.report.content.gate_text import WORST_FIRST, gate_lines
 from halo_forge.report.content.leaderboard_text import legend, score_tables
 from halo_forge.report.content.numbers import format_points
@@ -49,6 +47,7 @@ from halo_forge.report.content.resource_text import (
 )
 from halo_forge.report.terminal.result import number_table
 from halo_forge.report.terminal.review import review_lines
+from halo_forge.report.terminal.sentences import labelled, with_whole_commands
 
 _MAX_CATEGORY_COLUMNS = 4  # maximum number of results side by side
 _MAX_NAME_WIDTH = 32
@@ -148,11 +147,11 @@ def _grouped(lines: Sequence[ScoreLine], cells_of: Callable[[ScoreLine], dict[st
     return rows
 
 
-def paragraphs(first: Iterable[RenderableType], *others: Iterable[RenderableType]) -> Group:
+def paragraphs(first: Iterable[RenderableType], *others: Iterable[RenderableType | CaveatLine]) -> Group:
     """Blocks of output with an empty line between them. Empty blocks are skipped."""
     parts = list(first)
     for block in others:
-        if lines := list(block):
+        if lines := [labelled(line) if isinstance(line, CaveatLine) else line for line in block]:
             parts += [Text(), *lines]
     return Group(*parts)
 
@@ -282,7 +281,7 @@ def _category_table(comparison: Comparison) -> Table:
     return table
 
 
-def _warnings(comparison: Comparison) -> Iterator[RenderableType]:
+def _warnings(comparison: Comparison) -> Iterator[RenderableType | CaveatLine]:
     if comparison.forced:
         problems = pluralise(max((row.total or 0 for row in comparison.rows if row.samples), default=0), "problem")
         yield Text(f"FORCED: these results are not comparable (what they have in common: {problems})", "bold red")

@@ -17,7 +17,7 @@ from halo_forge.comparison.interim import Conclusion
 from halo_forge.comparison.lost_samples import lost_clause
 from halo_forge.errors import pluralise
 from halo_forge.report.content.caveat_text import CaveatLine, remark_line
-from halo_forge.report.content.cut_text import cut_clause, how_to_finish, with_whole_commands, within_limit
+from halo_forge.report.content.cut_text import cut_clause, how_to_finish, within_limit
 from halo_forge.report.content.gate_text import rule_phrases
 from halo_forge.report.content.numbers import (
     format_bounds,
@@ -30,6 +30,7 @@ from halo_forge.report.content.ranking_summary import compared_lines
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.files import comparison_formats
 from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.sentences import labelled, with_whole_commands
 from halo_forge.types import JSONObject
 from halo_forge.types.caveat_kinds import Severity
 
@@ -125,7 +126,7 @@ def render(decision: Decision) -> RenderableType:
         table.add_row(*row)
     title = with_whole_commands(headline(decision), f"bold {_colour(decision)}")
     sentences = map(Text, _sentences(decision))
-    return Group(title, "", table, "", *sentences, *_warnings(decision))
+    return Group(title, "", table, "", *sentences, *map(labelled, _warnings(decision)))
 
 
 def _colour(decision: Decision) -> str:

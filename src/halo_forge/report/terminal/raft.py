@@ -9,7 +9,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from halo_forge._util.verbose import is_verbose
-from halo_forge.report.content.comparison_text import Table
+from halo_forge.report.content.cells import Table
 from halo_forge.report.content.raft_text import (
     all_differences,
     cycle_table,

@@ -17,6 +17,7 @@ from weakref import WeakValueDictionary
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.comparison.odd_runs import without_odd_runs
 from halo_forge.errors import HaloForgeError
+from halo_forge.report.content.chart_data import as_listed
 from halo_forge.report.content.raft_text import summary_errors
 from halo_forge.report.content.ranking_text import shows_differences
 from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_served_html
@@ -234,7 +235,7 @@ class Selection:
 
     def _columns(self) -> Iterator[list[tuple[str, RunReader]]]:
         """For each model on the page, its runs, each with the prefix that the page adds to its problem ids."""
-        compared = self._compared or self._compare()
+        compared = as_listed(self._compared or self._compare())
         if isinstance(compared, Comparison):
             yield from ([("", self._by_path[row.result.path])] for row in compared.rows)
             return
