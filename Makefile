@@ -96,14 +96,15 @@ mutants: $(VENV)/installed-dev
 
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
-NIGHTLY := limits unit verdicts debian properties precompiled-cpp-1 precompiled-cpp-2 precompiled-rest contract \
-	disturbed e2e plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
+NIGHTLY := limits unit verdicts debian firefox properties precompiled-cpp-1 precompiled-cpp-2 precompiled-rest \
+	contract disturbed e2e plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
 
 ONLY_NIGHTLY := $(PYTEST) --stage nightly -m "not engines"
 DISTURBED := tests/e2e/running/test_disturbed_runs.py tests/e2e/machines/test_containers.py
 PROGRAMS := tests/golden/test_verdicts.py tests/golden/test_program_verdicts.py
+FIREFOX := tests/browser/test_firefox.py
 PRECOMPILED := tests/property/test_precompiled_properties.py
 ignoring = $(1:%=--ignore %)
 
@@ -120,6 +121,12 @@ nightly-e2e: $(VENV)/installed-dev
 nightly-debian: $(VENV)/installed-dev
 	.ci/tools debian $(VENV)/debian
 	PATH="$(abspath $(VENV))/debian/bin:/usr/bin:$$PATH" $(PYTEST) -m "not engines" tests/golden tests/hostile
+
+# Playwright cannot drive Debian's Firefox, so this part alone needs Selenium.
+nightly-firefox: $(VENV)/installed-dev
+	.ci/tools firefox
+	@$(PIP) install -qq selenium
+	$(PYTEST) -n 0 --stage nightly $(FIREFOX)
 
 # C++ with the default flags takes most of this file's time. A test's id ends with the number of its first source, and
 # about half of those numbers begin with 1.
@@ -138,7 +145,7 @@ nightly-disturbed: $(VENV)/installed-dev
 
 # It also takes any new folder of tests, so that none is forgotten.
 nightly-contract: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) tests $(call ignoring,$(addprefix tests/,unit golden hostile e2e property))
+	$(ONLY_NIGHTLY) tests $(call ignoring,$(addprefix tests/,unit golden hostile e2e property) $(FIREFOX))
 
 # With a seed, the property tests of CI draw new examples too.
 nightly-properties: $(VENV)/installed-dev

@@ -19,6 +19,7 @@ jobs:
           - unit
           - verdicts
           - debian
+          - firefox
           - properties
           - precompiled-cpp-1
           - precompiled-cpp-2

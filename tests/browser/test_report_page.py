@@ -342,7 +342,7 @@ def test_a_loss_on_two_benchmarks_and_the_way_to_its_samples(browser: Any, tmp_p
     assert tab.evaluate("document.documentElement.scrollWidth") == width
     expect(tab.locator(".badge")).to_have_text(["worse", "worse"])
     expect(tab.locator(".badge").first).to_have_css("color", "rgb(179, 38, 30)")
-    expect(tab.locator("#resources tbody tr")).to_have_count(2)
+    expect(tab.locator(".scores thead")).to_contain_text("file size")
     tab.get_by_role("link", name="Samples", exact=True).click()
     expect(tab.locator("#h-samples")).to_be_in_viewport()
     tab.get_by_label("Category").select_option("two")
@@ -362,7 +362,7 @@ def test_the_tries_of_a_sample_are_a_conversation_of_plain_text(browser: Any, tm
     words = ("-m", "scripted:a.jsonl", "-p", "p.jsonl", "-n", "1", "--tries", "2", "--html", "report.html")
     halo_forge(tmp_path, "benchmark", "run", *words)
     page = Watched.opened(browser, tmp_path / "report.html")
-    expect(page.tab.locator("#tries")).to_contain_text("1 of 1")
+    expect(page.tab.locator("#tries tbody tr").last).to_have_text(re.compile(r"^\s*2\s+1\s+1\s+100.0%"))
     expect(page.tab.locator(".strip .rate, .strip .later")).to_have_text(["0/1", "+1 in later tries"])
     page.tab.get_by_label("wrong answer, and passed in a later try").click()
     turns = page.tab.locator(".conversation > li")

@@ -26,7 +26,7 @@ PLAN = "## Plan\n3. Fix **all** of `twice`\n\n```python\nreturn 2\n```\n| n | tw
 IMAGE = "<img src=x onerror='window.hacked = 1'>"
 # Markup also within each thing that is rendered: a heading, emphasis, code, the name of a fence, a table and a list.
 WRAPPED = f'# {IMAGE}\n\n**a {IMAGE} b** `{IMAGE}`\n\n```"{IMAGE}\n{IMAGE}\n```\n\n| {IMAGE} |\n|---|\n\n- {IMAGE}'
-HOSTILE = "\n\n".join([*HOSTILE_MARKDOWN, WRAPPED, "*right \u202e to left*"])
+HOSTILE = "\n\n".join([*HOSTILE_MARKDOWN, WRAPPED, "**right \u202e to left**"])
 SCRIPTS: dict[str, list[Turn]] = {
     "plans": ["cat missing.txt", said(PLAN, bash(FIX))],
     "attacks": [said(f"<think>{HOSTILE}</think>{HOSTILE}", bash(FIX))],
@@ -57,18 +57,19 @@ def test_hostile_markdown_stays_text_and_requests_nothing(browser: Any, address:
     tab.get_by_role("link", name="attacks").click()
     for title in ("Task", "Thinking"):
         tab.get_by_text(title, exact=True).click()
-    task, thinking, reply = (tab.locator(".markdown").nth(number) for number in range(3))
-    for part in (task, thinking, reply):
+    assert HOSTILE.replace("\u202e", "U+202E") in tab.get_by_role("region", name="Task").text_content()
+    thinking, reply = (tab.locator(".markdown").nth(number) for number in range(2))
+    for part in (thinking, reply):
         for text in HOSTILE_MARKDOWN:
             expect(part.get_by_text(text, exact=True)).to_be_visible()
         assert part.inner_text().count(IMAGE) == WRAPPED.count(IMAGE) + "".join(HOSTILE_MARKDOWN).count(IMAGE)
-        expect(part.locator("em")).to_have_text("right U+202E to left")
+        expect(part.locator("strong").last).to_have_text("right U+202E to left")
     for paragraph in reply.locator("p").all():
         paragraph.click()
     made = tab.locator(".markdown *")
     tags = set(made.evaluate_all("all => all.map((one) => one.localName)"))
     attributes = set(made.evaluate_all("all => all.flatMap((one) => one.getAttributeNames())"))
-    assert tags == {"p", "strong", "em", "code", "pre", "span", "table", "thead", "tr", "th", "ul", "li"}
+    assert tags == {"p", "strong", "code", "pre", "span", "table", "thead", "tr", "th", "ul", "li"}
     assert attributes <= {"class", "title", "tabindex", "role", "aria-label", "dir"}
     assert [url for url in requested if "/problem?" not in url and "/changes?" not in url] == []
     assert tab.url == f"{address}#problem=attacks"

@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+import io
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+
+from pypdf import PdfReader
+
+
+def text_of_pdf(pdf: bytes) -> list[str]:
+    """The text of each sheet, with single spaces."""
+    return [" ".join(sheet.extract_text().split()) for sheet in PdfReader(io.BytesIO(pdf)).pages]
 
 
 @dataclass

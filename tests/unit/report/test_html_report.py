@@ -231,7 +231,7 @@ def test_what_nobody_acts_on_is_left_out() -> None:
 
     first, second = "0123456789abcdef", "fedcba9876543210"
     for same in (body(first), body(first, first)):
-        assert "<td>ours</td>" in same
+        assert same.count(">ours</td>") == 1
         assert [text for text in (first, "n/a", "pass@5", "<dt>solved", "sampling.stop") if text in same] == []
     assert f"ours {second}" in body(first, second)  # here the hash is all that shows the difference
 

@@ -36,6 +36,8 @@ CODE = [
     "x**2 + y**2",
     "a*b*c and __init__ and _private_",
     "src/*/*.py",
+    "T *p, U* q",
+    "(*p)*(*q)",
     "if x:\n    return f(*args, **keys)",
     ">>> f(1)\n2",
     r"C:\temp\*.py \_ &amp;",
@@ -61,7 +63,9 @@ def test_code_links_images_and_html_stay_as_they_are(text: str) -> None:
     assert (tag, "".join(content)) == ("p", text)
 
 
-@pytest.mark.parametrize("text", ["- " * 30 + "deep", "| a |\n|---|\n| `b | c` |", "a\0b", "word " * 9999])
+@pytest.mark.parametrize(
+    "text", ["- " * 30 + "deep", "| a |\n|---|\n| `b | c` |", "  *\n ***\n*****", "a\0b", "word " * 9999]
+)
 def test_a_text_that_would_lose_something_has_no_tree(text: str) -> None:
     assert tree_of(text) is None
 
@@ -73,11 +77,14 @@ def test_no_word_is_lost(text: str) -> None:
         assert re.findall("[ab]", text_of(tree)) == re.findall("[ab]", text)
 
 
-def test_a_program_is_not_read_as_markdown() -> None:
+def test_a_prompt_or_a_program_is_not_read_as_markdown() -> None:
     code = "def f():\n    pass\n# no heading"
     texts = [("solution", code), ("completion", f"{code}\n```"), ("solution", f"```\n{code}\n```")]
     content = with_trees(
-        {"stored": {"prompt": code}, "answers": [[{"form": form, "text": text} for form, text in texts]]}
+        {
+            "stored": {"prompt": "Write **a** program."},
+            "answers": [[{"form": form, "text": text} for form, text in texts]],
+        }
     )
-    assert content["stored"] == {"prompt": code}
+    assert content["stored"] == {"prompt": "Write **a** program."}
     assert ["textTree" in answer for answer in content["answers"][0]] == [False, False, True]

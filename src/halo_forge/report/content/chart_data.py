@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.checks import common_problems
@@ -68,10 +68,7 @@ def as_listed(compared: Comparison | Leaderboard) -> Comparison | Leaderboard:
     if isinstance(compared, Comparison) or len(compared.benchmarks) != 1:
         return compared
     (part,) = compared.benchmarks.values()
-    rows = {row.result.name: row for row in part.rows}
-    if rows.keys() != set(compared.models):
-        return compared
-    return replace(part, rows=tuple(rows[model] for model in compared.models))
+    return part if part.models == compared.models else compared
 
 
 def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:

@@ -11,8 +11,8 @@
 - `packing`: the samples as data within the page, cut if necessary
 - `parts`: sections, SVG elements and texts that are safe to insert
 
-The browser gets ``page.html.j2``, ``style.css`` and ``app/``. Text from a model is untrusted. It is in the page only as
-data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
+The browser gets ``page.html.j2``, the style sheets and ``app/``. Text from a model is untrusted. It is in the page only
+as data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
 run are escaped. If that ever fails, the CSP still blocks all other scripts and all requests.
 
 Limits: browsers older than Chrome 80, Firefox 113 and Safari 16.4 show everything except the samples.
@@ -49,10 +49,11 @@ from halo_forge.types.caveat_kinds import Severity
 from halo_forge.version import __version__
 
 _SCRIPTS = (
-    *("theme", "text", "highlight", "markdown", "diff", "data", "filters", "links"),
-    *("episode", "steps", "detail", "episode_table", "list", "sort", "refresh", "writing", "follow", "start"),
+    *("theme", "print", "text", "highlight", "markdown", "diff", "data", "filters", "links"),
+    *("episode", "steps", "detail", "episode_table", "list", "printed_list"),
+    *("sort", "refresh", "writing", "follow", "start"),
 )
-_RUN_LIST_SCRIPTS = ("theme", "sort", "refresh", "runs")
+_RUN_LIST_SCRIPTS = ("theme", "print", "sort", "refresh", "runs")
 
 
 def evidences_of(
@@ -98,7 +99,7 @@ def runs_to_html(folder: str, runs: Sequence[ListedRun], pause_s: float) -> byte
 
 def raft_to_html(run: RaftRun) -> bytes:
     """The report of a run of RAFT."""
-    return _page(raft_content(run), ["theme"])
+    return _page(raft_content(run), ["theme", "print"])
 
 
 def _content(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
@@ -119,7 +120,7 @@ def _page(
     pause_s: float | None = None,
 ) -> bytes:
     """The complete HTML file. Without an `index`, the page has no list of samples."""
-    style = _read_asset("style.css")
+    style = _read_asset("style.css") + _read_asset("print.css")
     sources = "\n".join(_read_asset("app", f"{name}.js") for name in scripts)
     script = f'"use strict";\n(() => {{\n{sources}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
     text = _template().render(

@@ -158,6 +158,7 @@ def _with_rates(content: Content, row: Row) -> Content:
         else:
             label = element("span", name.value) + element("small", name.below)
             scores.append(ScoreLine(label, rate_cell(value.rate), is_leading=bool(value.tone)))
+    scores.sort(key=lambda line: not line.is_leading)
     name_title, value_title, *_ = table[0] if table else content.score_titles
     return replace(content, scores=scores, tiles=tiles, score_titles=(name_title, value_title))
 

@@ -83,7 +83,9 @@ def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> 
     has_agent = bool(names) and any(row.result.agent is not None for row in rows)
     shown = transposed(table) if names else []
     note = "Episodes can differ even with the same seed, because cached prompts and the output of commands vary."
-    return _section("effort", "Tokens and time", histograms, shown, note=note if has_agent else "", open_table=True)
+    return _section(
+        "effort", "Tokens and time", histograms, shown, note=note if has_agent else "", open_table=bool(shown)
+    )
 
 
 def _section(id_: str, title: str, svg_charts: Sequence[Markup], table: Any, **more: Any) -> Section | None:

@@ -1,12 +1,15 @@
 """Parses Markdown with markdown-it-py into a tree of texts, from which ``app/markdown.js`` builds elements.
 
 No HTML is ever produced. The rules for HTML, links and images are off, so these remain literal text. So do backslashes,
-entities, ``>>>`` and the ``_`` and ``*`` within names, because models write much code outside of code fences.
+entities, ``>>>``, every ``_`` and every single ``*``, because models write much code outside of code fences.
+
+Only a model's replies are parsed. A prompt is shown as the model got it, since nothing says that it is Markdown.
 """
 
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -14,34 +17,33 @@ from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
 from halo_forge._util.truncate import CUT
-from halo_forge.problems.records.fields import is_prose
 from halo_forge.types import JSONObject
 
 Tree = list[Any]
-"""Nodes, each a text or ``[tag, *nodes]``: ``a *b*`` is ``[["p", "a ", ["em", "b"]]]``.
+"""Nodes, each a text or ``[tag, *nodes]``: ``a **b**`` is ``[["p", "a ", ["strong", "b"]]]``.
 
 The first child of ``pre`` is its language. The first child of ``li`` is its number, or an empty string.
 """
 
 _LONGEST_TEXT = 30_000  # characters; this bounds the time that a hostile text can take
 _MAX_NESTING = 20
+_STARS_ONLY = re.compile(
+    r"^[ \t]*\*[* \t\r]*$", re.MULTILINE
+)  # a line of a drawing, which Markdown reads as a rule or a list
 _RULES = ("table", "code", "fence", "hr", "list", "heading", "backticks", "emphasis")
 _PARSER = MarkdownIt("zero", {"maxNesting": _MAX_NESTING}).enable(_RULES)
 
 
 def with_trees(content: JSONObject) -> JSONObject:
-    """Add a parsed tree for each Markdown text in a problem's content from `packing`: ``textTree`` for ``text``."""
-    stored = content["stored"]
-    if stored is not None and is_prose(stored["prompt"]):
-        stored = _add_trees(stored, "prompt")
-    return {"stored": stored, "answers": [[_answer(answer) for answer in column] for column in content["answers"]]}
+    """Add a parsed tree for each reply in a problem's content from `packing`: ``textTree`` for ``text``."""
+    return {**content, "answers": [[_answer(answer) for answer in column] for column in content["answers"]]}
 
 
 def _answer(answer: JSONObject) -> JSONObject:
     answer = _add_trees(answer, "reasoning")
     if (episode := answer.get("episode")) is not None:
         steps = [_add_trees(step, "text", "reasoning") for step in episode["steps"]]
-        return {**answer, "episode": {**_add_trees(episode, "task"), "steps": steps}}
+        return {**answer, "episode": {**episode, "steps": steps}}
     if "later" in answer:
         answer = {**answer, "later": [_answer(later) for later in answer["later"]]}
     # Without a fence, the whole answer is the program.
@@ -60,7 +62,12 @@ def tree_of(text: str) -> Tree | None:
         return None
     tokens = list(_flat(_PARSER.parse(text)))
     is_too_deep = any(token.level >= _MAX_NESTING - 1 for token in tokens)  # the parser has stopped there
-    return None if is_too_deep or _has_uneven_rows(text, tokens) else _tree(tokens)
+    has_drawing = _STARS_ONLY.search(text) is not None and any(map(_is_made_of_stars, tokens))
+    return None if is_too_deep or has_drawing or _has_uneven_rows(text, tokens) else _tree(tokens)
+
+
+def _is_made_of_stars(token: Token) -> bool:
+    return token.type in ("hr", "bullet_list_open") and token.markup.startswith("*")
 
 
 def _flat(tokens: Sequence[Token]) -> Iterator[Token]:
@@ -106,7 +113,7 @@ def _open_node(token: Token, parent: Tree) -> Tree:
     if token.tag in ("em", "strong"):
         before = parent[-1] if len(parent) > 1 else ""  # parent[0] is its tag
         follows_operand = isinstance(before, str) and (before[-1:].isalnum() or before.endswith((")", "]", "/", ".")))
-        if follows_operand or token.markup.startswith("_"):  # as in x**2 + y**2, src/*/*.py and __init__
+        if follows_operand or token.markup != "**":  # as in x**2 + y**2, (*p)*(*q) and __init__
             parent.append(token.markup)
             return parent
     node = [token.tag, token.info] if token.tag == "li" else [token.tag]

@@ -79,7 +79,9 @@ def _other_rates(result: Result, rates: Rates, *, is_detailed: bool) -> Iterator
         if result.swe_bench is not None:
             meaning = "the patch applies, and the source parses"
         yield Cell(COMPILE_RATE, meaning), _rate(rates.compile_rate)
-    if (rate := result.rates.get("bad_edit_rate")) is not None and (rate.value or is_detailed):
+    if (rate := result.rates.get("bad_edit_rate")) is not None and (
+        rate.value or (is_detailed and not is_agent(result))
+    ):
         yield Cell("bad edits", "answers whose edit can't be applied"), _rate(rate)
 
 

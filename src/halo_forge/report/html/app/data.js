@@ -42,6 +42,7 @@ function addUnjudged({ id, model, ...sample }) {
 
 const taskOf = (problem) => (typeof index.tasks[problem.id] === "string" ? index.tasks[problem.id] : ""); // its start
 const allModels = () => index.models.map((_, model) => model);
+const rankedModels = () => index.order; // as in the table of results
 const sampleAt = (problem, model, at) => problem.samples[model].find((sample) => sample.index === at);
 const isUnjudged = (sample) => sample.letter in UNJUDGED;
 const outcomeOf = (letter) => index.letters[letter] ?? UNJUDGED[letter][0];
@@ -147,6 +148,10 @@ function complain(error) {
   const place = byId("trouble");
   place.textContent = "The samples cannot be shown: " + error.message;
   place.hidden = false;
+}
+
+function withdrawComplaint() {
+  byId("trouble").hidden = true;
 }
 
 loadIndex(JSON.parse(byId("index").textContent));

@@ -1,12 +1,14 @@
 // Shows one problem in a dialog: its prompt, and one answer of each result side by side.
 
-let shown = null; // { id, at: the index of a sample by model, and perhaps a step of one model }
+let shown = null; // { id, at: the index of a sample by model, and perhaps the marked model and one of its steps }
 
-/** Open a problem with the first matching sample of each result, or with sample `at`: of `model`, or else of all. */
+/** Open a problem with the first matching sample of each result, or with sample `at`: of `model`, or else of all.
+ * The column of `model` is marked, and stays so from problem to problem. */
 function openDetail(problem, at, model) {
   const firstMatch = (other) => problem.samples[other].find((sample) => matches(problem, other, sample))?.index ?? 0;
   const isGiven = (other) => at !== undefined && (model ?? other) === other;
-  const place = { id: problem.id, at: allModels().map((other) => (isGiven(other) ? at : firstMatch(other))) };
+  const indices = allModels().map((other) => (isGiven(other) ? at : firstMatch(other)));
+  const place = { id: problem.id, at: indices, model: model ?? shown?.model ?? wantedModel() };
   history[shown ? "replaceState" : "pushState"](null, "", linkTo(place));
   showDetail(place);
 }
@@ -21,7 +23,26 @@ async function showDetail(place) {
   await render();
   if (shown !== place) return;
   if (place.step) showStep(place.model, place.step);
-  else dialog.scrollTop = 0;
+  else showMarkedColumn(dialog);
+}
+
+/** Start at the top, unless the marked column's verdict would then be out of sight. */
+function showMarkedColumn(dialog) {
+  dialog.scrollTop = 0;
+  const column = dialog.querySelector(".column[aria-current]");
+  const verdict = column?.querySelector(".outcome");
+  if (verdict?.getBoundingClientRect().bottom > dialog.getBoundingClientRect().bottom) column.scrollIntoView();
+}
+
+/** The frame of one result's sample. */
+function modelColumn(model, ...content) {
+  const isMarked = isComparison && model === shown.model;
+  return make("section", { class: "column", "aria-label": index.models[model], "aria-current": isMarked && "true" }, ...content);
+}
+
+/** A button that keeps the focus when there is nowhere left to go, as a disabled one would not. */
+function stepButton(attributes, words, canGo, go) {
+  return make("button", { type: "button", ...attributes, "aria-disabled": !canGo && "true", click: () => canGo && go() }, words);
 }
 
 function closeDetail() {
@@ -35,6 +56,7 @@ const headObserver = new ResizeObserver(([{ target }]) => {
 });
 
 function setUpDetail() {
+  byId("detail").addEventListener("focusin", revealFocus);
   byId("detail").addEventListener("close", () => {
     if (!shown || byId("detail").open) return; // a link has closed it
     shown = null;
@@ -53,9 +75,10 @@ async function render() {
     dialog.close();
     return;
   }
+  withdrawComplaint();
   const problem = problemById.get(place.id);
   if (shown !== place || !problem) return; // the user has opened another problem
-  const views = allModels().filter((model) => problem.samples[model].length).map((model) => {
+  const views = rankedModels().filter((model) => problem.samples[model].length).map((model) => {
     const sample = sampleAt(problem, model, place.at[model]) ?? problem.samples[model][0];
     return { model, sample, answer: texts?.answers[model].find((answer) => answer.index === sample.index) };
   });
@@ -90,8 +113,8 @@ function heading(problem, place) {
   const position = listed.findIndex((item) => item.problem.id === problem.id && (item.at ?? place.at[0]) === place.at[0]);
   const go = (step, words, role) => {
     const item = position < 0 ? undefined : listed[position + step];
-    return make("button", { type: "button", "data-role": role, "aria-label": `${words} ${hasEpisodes ? "episode" : "problem"}`,
-      disabled: !item, click: () => openDetail(item.problem, item.at) }, words);
+    const label = `${words} ${hasEpisodes ? "episode" : "problem"}`;
+    return stepButton({ "data-role": role, "aria-label": label }, words, Boolean(item), () => openDetail(item.problem, item.at));
   };
   const close = make("button", { type: "button", "data-role": "close", class: "quiet",
     click: () => byId("detail").close() }, "Close");
@@ -102,16 +125,16 @@ function heading(problem, place) {
     render();
   };
   const raw = make("button", { type: "button", "data-role": "raw", class: "quiet", "aria-pressed": String(showsRawText),
-    title: "Show texts as they were written, without rendering their Markdown", click: toggleRaw }, "Raw");
+    title: "Show replies as they were written, without rendering their Markdown", click: toggleRaw }, "Raw");
   const about = [problem.category, problem.language, hasEpisodes && taskOf(problem)].filter(Boolean).join(" · ");
   return make("div", { class: "detail-head" },
     make("h2", { id: "detail-title" }, ...nameNodes(problem.id), make("small", {}, ...visible(about))),
     make("div", { class: "buttons" }, raw, hasEpisodes ? lastStep : "", go(-1, "Previous", "back"), go(1, "Next", "on"), close));
 }
 
+/** A prompt is shown with every character that the model got. */
 function promptPart(stored, language, isOpen) {
-  const content = renderedBox("Prompt", stored.prompt, stored.promptTree, language ?? "");
-  return make("details", { open: isOpen }, make("summary", {}, "Prompt"), content ?? box("Prompt", answerNodes(stored.prompt, language ?? "", false)));
+  return make("details", { open: isOpen }, make("summary", {}, "Prompt"), box("Prompt", answerNodes(stored.prompt, language ?? "", false)));
 }
 
 function testParts(stored, language) {
@@ -135,8 +158,7 @@ function casesPart(stored) {
 }
 
 function column(problem, { model, sample, answer }, stored) {
-  const part = make("section", { class: "column", "aria-label": index.models[model] },
-    modelHeading(problem, model), picker(problem.samples[model], model, sample));
+  const part = modelColumn(model, modelHeading(problem, model), picker(problem.samples[model], model, sample));
   if (answer?.later) part.append(conversation([answer, ...answer.later], stored, problem.language));
   else part.append(outcomeLine(sample.letter), ...(answer ? answerParts(answer, stored, problem.language) : []));
   return part;
@@ -177,12 +199,12 @@ function picker(samples, model, sample) {
   const name = index.models[model];
   const position = samples.indexOf(sample);
   const go = (to) => {
-    shown = { id: shown.id, at: shown.at.map((at, other) => (other === model ? samples[to].index : at)) };
+    shown = { id: shown.id, model: shown.model, at: shown.at.map((at, other) => (other === model ? samples[to].index : at)) };
     history.replaceState(null, "", linkTo(shown));
     render();
   };
-  const step = (by, words, sign) => make("button", { type: "button", "data-role": `step${by}-${model}`,
-    "aria-label": `${words} sample of ${name}`, disabled: !samples[position + by], click: () => go(position + by) }, sign);
+  const step = (by, words, sign) => stepButton({ "data-role": `step${by}-${model}`, "aria-label": `${words} sample of ${name}` },
+    sign, Boolean(samples[position + by]), () => go(position + by));
   const total = Math.max(samples.length, samples[samples.length - 1].index + 1);
   const select = make("select", { "aria-label": `Sample of ${name}`, "data-role": `pick-${model}`,
     change: (event) => go(Number(event.target.value)) },

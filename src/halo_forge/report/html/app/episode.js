@@ -20,7 +20,7 @@ function episodeParts(problem, views, stored) {
 function verdictColumn(problem, { model, sample, answer }, stored) {
   const samples = problem.samples[model];
   const letter = answer?.letter ?? sample.letter;
-  const part = make("section", { class: "column", "aria-label": index.models[model] },
+  const part = modelColumn(model,
     isComparison || samples.length > 1 ? modelHeading(problem, model) : "",
     samples.length > 1 ? picker(samples, model, sample) : "",
     outcomeLine(letter, letter === "N" && answer && !answer.changedNothing ? "" : undefined)); // then its details say why

@@ -48,11 +48,11 @@ function episodeTable(rows) {
   const hasRepeats = samples.some((sample) => sample.index > 0);
   const head = make("thead", {});
   if (isComparison) {
-    head.append(make("tr", {}, make("td", {}), ...index.models.map((name, model) =>
-      make("th", { scope: "colgroup", colspan: columns.length, class: "group first" }, make("i", { class: keyOf(model) }), ...visible(name)))));
+    head.append(make("tr", {}, make("td", {}), ...rankedModels().map((model) =>
+      make("th", { scope: "colgroup", colspan: columns.length, class: "group first" }, modelLabel(model)))));
   }
   head.append(make("tr", {}, sortHeading({ key: "problem", title: "problem" }, 0),
-    ...allModels().flatMap((model) => columns.map((column) => sortHeading(column, model)))));
+    ...rankedModels().flatMap((model) => columns.map((column) => sortHeading(column, model)))));
   const body = make("tbody", {}, ...rows.map((row) => episodeRow(row, columns, hasRepeats)));
   return make("table", { class: "episodes" }, head, body);
 }
@@ -82,12 +82,12 @@ function sortHeading(column, model) {
 }
 
 function episodeRow({ problem, at, samples }, columns, hasRepeats) {
-  const href = linkTo({ id: problem.id, at: allModels().map(() => at) });
+  const href = linkTo({ id: problem.id, at: allModels().map(() => at), model: wantedModel() });
   const link = make("a", { href, "data-role": `open-${problem.block}-${at}` }, ...nameNodes(problem.id));
   const open = (event) => !event.target.closest("a") && getSelection().isCollapsed && link.click();
   return make("tr", { click: open },
     make("th", { scope: "row" }, link, hasRepeats ? make("span", { class: "count" }, `sample ${at + 1}`) : "", taskLine(problem)),
-    ...samples.flatMap((sample, model) => episodeCells(problem, model, sample, columns)));
+    ...rankedModels().flatMap((model) => episodeCells(problem, model, samples[model], columns)));
 }
 
 function episodeCells(problem, model, sample, columns) {

@@ -1,29 +1,32 @@
 // Filters the problems and samples that the list shows, and has the controls for that.
 
 const noFilter = () =>
-  ({ outcome: [], ending: [], fact: [], text: "", model: "", category: "", show: "", order: "", sort: "" });
+  ({ outcome: [], ending: [], fact: [], text: "", model: "", category: "", show: "", order: "", sort: "", page: "" });
 let wanted = noFilter(); // its keys are those of a link
 let hits = null; // what the source found for `wanted.text`; null without a text
 
-const solvedBy = (problem, model) => rateOf(problem, model) > 0;
-const known = (problem) => allModels().filter((model) => problem.counts[model] !== null);
-const ratesOf = (problem) => known(problem).map((model) => rateOf(problem, model));
-const isSolved = (problem) => known(problem).some((model) => solvedBy(problem, model));
+const isChosen = (model) => !wanted.model || wanted.model === index.models[model];
+const chosenModels = () => allModels().filter(isChosen);
+const wantedModel = () => (wanted.model ? chosenModels()[0] : undefined);
+const ratesOf = (problem, models = allModels()) => models.map((model) => rateOf(problem, model)).filter((rate) => rate !== null);
+/** "Solved" and "hardest" are about the chosen result, if there is one. Differences are always between all. */
+const chosenRates = (problem) => ratesOf(problem, chosenModels());
+const isSolved = (problem) => chosenRates(problem).some(Boolean);
 const differ = (values) => new Set(values).size > 1;
 const isComparison = index.models.length > 1;
 const KINDS = new Map(Object.entries({
   "": ["all problems", () => true],
   solved: ["solved", isSolved],
-  unsolved: ["never solved", (problem) => known(problem).length > 0 && !isSolved(problem)],
-  sometimes: ["solved by some samples only", (problem) => ratesOf(problem).some((rate) => rate > 0 && rate < 1)],
-  repaired: ["repaired in a later try", (problem) => "repaired" in problem],
+  unsolved: ["never solved", (problem) => chosenRates(problem).length > 0 && !isSolved(problem)],
+  sometimes: ["solved by some samples only", (problem) => chosenRates(problem).some((rate) => rate > 0 && rate < 1)],
+  repaired: ["repaired in a later try", (problem) => chosenModels().some((model) => problem.repaired?.[model].length)],
   ...(isComparison && {
     apart: ["results differ", (problem) => differ(ratesOf(problem))],
     sides: ["solved by some results only", (problem) => differ(ratesOf(problem).map(Boolean))],
   }),
 }));
-const mean = (problem) => ratesOf(problem).reduce((a, b) => a + b, 0) / (known(problem).length || 1);
-const spread = (problem) => known(problem).length ? Math.max(...ratesOf(problem)) - Math.min(...ratesOf(problem)) : 0;
+const mean = (problem) => chosenRates(problem).reduce((a, b) => a + b, 0) / (chosenRates(problem).length || 1);
+const spread = (problem) => (ratesOf(problem).length ? Math.max(...ratesOf(problem)) - Math.min(...ratesOf(problem)) : 0);
 const isNotable = (problem) => (isComparison ? differ(ratesOf(problem)) : ratesOf(problem).some((rate) => rate < 1));
 const ORDERS = new Map(Object.entries({
   // The default shows what a reader looks for, and keeps the set's order within that.
@@ -41,27 +44,32 @@ const CHIPS = {
 };
 const SELECTS = ["model", "category", "show", "order"];
 
-/** Whether one sample matches the current filters. */
-function matches(problem, model, sample) {
-  if (wanted.model && wanted.model !== index.models[model]) return false;
+/** Whether one sample matches the current filters, apart from the row of chips that is `ignored`. */
+function matches(problem, model, sample, ignored) {
+  if (!isChosen(model)) return false;
   for (const key in CHIPS) {
-    if (wanted[key].length && !CHIPS[key](sample).some((value) => wanted[key].includes(value))) return false;
+    if (key !== ignored && wanted[key].length && !CHIPS[key](sample).some((value) => wanted[key].includes(value))) return false;
   }
   if (hits === null) return true;
   const hit = hits.get(problem.id);
   return hit === true || Boolean(hit?.[model].includes(sample.index));
 }
 
-const matchesOf = (problem) =>
-  problem.samples.flatMap((samples, model) => samples.filter((sample) => matches(problem, model, sample)));
+const matchesOf = (problem, ignored) =>
+  problem.samples.flatMap((samples, model) => samples.filter((sample) => matches(problem, model, sample, ignored)));
+
+/** The problems that pass the filters which are not about single samples. */
+function eligibleProblems() {
+  const isOfKind = (KINDS.get(wanted.show) ?? KINDS.get(""))[1];
+  const isInCategory = (problem) => !wanted.category || (problem.category ?? "uncategorized") === wanted.category;
+  const wasAsked = (problem) => chosenModels().some((model) => problem.counts[model] || problem.samples[model].length);
+  return problems.filter((problem) => isInCategory(problem) && isOfKind(problem) && (!wanted.model || wasAsked(problem)));
+}
 
 /** The problems that are shown, in order. */
 function chosenProblems() {
-  const isOfKind = (KINDS.get(wanted.show) ?? KINDS.get(""))[1];
   const needsSample = Object.keys(CHIPS).some((key) => wanted[key].length);
-  const chosen = problems.filter((problem) => {
-    if (wanted.category && (problem.category ?? "uncategorized") !== wanted.category) return false;
-    if (!isOfKind(problem)) return false;
+  const chosen = eligibleProblems().filter((problem) => {
     const matchesWhole = !needsSample && (hits === null || hits.get(problem.id) === true);
     return matchesWhole || matchesOf(problem).length > 0;
   });
@@ -72,8 +80,7 @@ function chosenProblems() {
 /** Show the list for other filters, and put them into the address. */
 function changeFilters(changes) {
   const isOtherText = "text" in changes && changes.text !== wanted.text;
-  wanted = { ...wanted, ...changes };
-  page = 0;
+  wanted = { ...wanted, page: "", ...changes };
   history.replaceState(null, "", linkTo(shown));
   showControls();
   return isOtherText ? searchAndShow() : showList();
@@ -87,6 +94,8 @@ async function searchAndShow({ isQuiet = false } = {}) {
     const found = text ? await source.search(text, isWanted) : null;
     if (!isWanted()) return;
     hits = found;
+    if (text) withdrawComplaint();
+    showControls();
     showList();
   } catch (error) {
     complain(error);
@@ -106,28 +115,31 @@ function showControls() {
   const titles = (choices) => [...choices].map(([key, [title]]) => [key, title]);
   const categories = [...new Set(problems.map((problem) => problem.category ?? "uncategorized"))].sort();
   const hasRepairs = problems.some((problem) => problem.repaired);
-  showSelect("model", isComparison, [["", "any result"], ...named(index.models)]);
+  showSelect("model", isComparison, [["", "any result"], ...named(rankedModels().map((model) => index.models[model]))]);
   showSelect("category", categories.length > 1, [["", "all"], ...named(categories)]);
   showSelect("show", true, titles(KINDS).filter(([key]) => key !== "repaired" || hasRepairs));
   showSelect("order", !hasEpisodes || isComparison, titles(ORDERS));
   byId("filters").hidden = problems.length === 0;
 }
 
-/** `choices` has a value, a title and a meaning for each chip. Only those that occur or are chosen are shown. */
+/** `choices` has a value, a title and a meaning for each chip. Only those that occur in `samples` or are chosen are
+ * shown. A chip counts the samples that pass all other filters. */
 function showChips(key, samples, choices) {
-  const counts = new Map();
-  for (const value of samples.flatMap(CHIPS[key])) counts.set(value, (counts.get(value) ?? 0) + 1);
-  const chips = choices.filter(([value]) => counts.has(value) || wanted[key].includes(value)).map(([value, title, meaning]) => {
+  const tally = (some) => some.flatMap(CHIPS[key]).reduce((sums, value) => sums.set(value, (sums.get(value) ?? 0) + 1), new Map());
+  const totals = tally(samples);
+  const counts = totals.size ? tally(eligibleProblems().flatMap((problem) => matchesOf(problem, key))) : totals;
+  const chips = choices.filter(([value]) => totals.has(value) || wanted[key].includes(value)).map(([value, title, meaning]) => {
     const isOn = wanted[key].includes(value);
-    const toggled = isOn ? wanted[key].filter((other) => other !== value) : [...wanted[key], value];
+    // A chip that looks the same is not drawn again, so it has to read the filters when it is clicked.
+    const toggled = () => (isOn ? wanted[key].filter((other) => other !== value) : [...wanted[key], value]);
     const attributes = { type: "button", class: "chip", title: meaning, "aria-pressed": String(isOn), "data-role": `${key}-${value}` };
-    return make("button", { ...attributes, click: () => changeFilters({ [key]: toggled }) },
+    return make("button", { ...attributes, click: () => changeFilters({ [key]: toggled() }) },
       key === "outcome" ? make("i", { class: "swatch o-" + value }) : "",
       title, make("span", { class: "count", "aria-hidden": "true" }, grouped(counts.get(value) ?? 0)));
   });
   const group = byId(`${key}-filter`);
   updateChildren(group, [group.firstElementChild, ...chips]);
-  group.hidden = !wanted[key].length && [...counts.values()].every((count) => count === samples.length);
+  group.hidden = !wanted[key].length && [...totals.values()].every((count) => count === samples.length);
 }
 
 function showSelect(key, isUseful, choices) {

@@ -1,6 +1,6 @@
 // Keeps the filters and the open sample in the address, after the #, so that each of them has a link.
 
-/** The link to the list with `filters`, and to the problem, samples and step of `place` unless that is null. */
+/** The link to the list with `filters`, and to the problem, samples, column and step of `place` unless that is null. */
 function linkTo(place, filters = wanted) {
   const parameters = new URLSearchParams();
   for (const [key, value] of Object.entries(filters)) {
@@ -10,14 +10,14 @@ function linkTo(place, filters = wanted) {
     parameters.set("problem", place.id);
     if (place.at.some(Boolean)) parameters.set("sample", place.at.join("-"));
     if (place.step) parameters.set("step", place.step);
-    if (place.step && place.model) parameters.set("column", place.model);
+    if (isComparison && place.model !== undefined) parameters.set("column", place.model);
   }
   return "#" + (String(parameters) || "samples");
 }
 
 /** The link to the list with one more filter. In a comparison, it applies to the result in which it was clicked. */
 function linkToFilter(key, value, model) {
-  return linkTo(null, { ...wanted, [key]: [value], model: isComparison ? index.models[model] : "" });
+  return linkTo(null, { ...wanted, page: "", [key]: [value], model: isComparison ? index.models[model] : "" });
 }
 
 async function followLink({ isFirst = false } = {}) {
@@ -31,7 +31,6 @@ async function followLink({ isFirst = false } = {}) {
   if (isFirst || linkTo(null, filters) !== linkTo(null)) {
     const isOtherText = filters.text !== wanted.text;
     wanted = filters;
-    page = 0;
     byId("text-filter").value = wanted.text;
     showControls();
     await (isOtherText ? searchAndShow() : showList());
@@ -42,7 +41,8 @@ async function followLink({ isFirst = false } = {}) {
   } else if (problemById.has(id)) {
     const at = (parameters.get("sample") ?? "").split("-").map(Number);
     const step = Number(parameters.get("step"));
-    showDetail({ id, at: allModels().map((model) => at[model] ?? at[0]), step, model: Number(parameters.get("column")) });
+    const model = parameters.has("column") || step ? Number(parameters.get("column")) : undefined;
+    showDetail({ id, at: allModels().map((other) => at[other] ?? at[0]), step, model });
   } else {
     complain(new Error(`there is no problem ${id} here`));
   }
@@ -51,18 +51,11 @@ async function followLink({ isFirst = false } = {}) {
 function setUpLinks() {
   addEventListener("hashchange", () => followLink());
   document.addEventListener("click", (event) => {
-    const segment = event.target.closest("#outcomes .seg");
-    if (segment) {
-      const bars = [...byId("outcomes").querySelectorAll(".label, .seg")];
-      const label = bars.slice(0, bars.indexOf(segment)).filter((one) => one.matches(".label")).pop();
-      const outcome = [...segment.classList].find((name) => name.startsWith("o-")).slice(2);
-      const model = isComparison && index.models.includes(label.textContent) ? label.textContent : "";
-      location.hash = linkTo(null, { outcome, model });
-    }
     const link = event.target.closest("main a[href^='#'], #contents a");
-    if (link?.matches("#contents a") || link?.hash === location.hash) { // the filters stay as they are
+    const target = link?.getAttribute("href"); // a link in a chart has no `hash`
+    if (link?.matches("#contents a") || target === location.hash) { // the filters stay as they are
       event.preventDefault();
-      const section = byId(link.hash.slice(1)) ?? byId("samples");
+      const section = byId(target.slice(1)) ?? byId("samples");
       section.scrollIntoView();
       section.focus({ preventScroll: true });
     }

@@ -5,20 +5,22 @@ const MOST_CELLS = 50;
 const FEW_CELLS = 10; // leave most of a row to the task
 const MOST_LARGE_CELLS = 16; // in a row of a comparison; more get small cells, so that many problems fit a screen
 const MOST_COLUMNS = 4; // more results get a grid, which can scroll sideways
-let page = 0;
 let listed = []; // on all pages, in order: { problem }, and for an episode also `at`, its index
+
+const pageCount = () => Math.max(1, Math.ceil(listed.length / ROWS_PER_PAGE));
+const pageNumber = () => Math.min(Math.max(1, parseInt(wanted.page, 10) || 1), pageCount());
 
 function showList() {
   const chosen = chosenProblems();
   listed = hasEpisodes ? episodeRows(chosen) : chosen.map((problem) => ({ problem }));
-  const pages = Math.max(1, Math.ceil(listed.length / ROWS_PER_PAGE));
-  page = Math.min(page, pages - 1);
-  const items = listed.slice(page * ROWS_PER_PAGE, (page + 1) * ROWS_PER_PAGE);
+  const page = pageNumber(), pages = pageCount();
+  const start = (page - 1) * ROWS_PER_PAGE;
+  const items = listed.slice(start, start + ROWS_PER_PAGE);
   const place = byId("problems");
   keepingFocus(place, () => {
     if (hasEpisodes) showTable(place, episodeTable(items));
     else if (index.models.length > MOST_COLUMNS) place.replaceChildren(problemGrid(items));
-    else place.replaceChildren(problemList(items, page * ROWS_PER_PAGE + 1));
+    else place.replaceChildren(problemList(items, start + 1));
   });
   fitList();
   updateText("h-samples", hasEpisodes ? "Episodes" : "Problems and samples");
@@ -26,15 +28,16 @@ function showList() {
   updateText("status", statusWords(chosen));
   byId("save-ids").hidden = listed.length === 0;
   byId("pages").hidden = pages < 2;
-  updateText("page-at", `Page ${page + 1} of ${pages}`);
-  byId("page-back").disabled = page === 0;
-  byId("page-on").disabled = page === pages - 1;
+  updateText("page-at", `Page ${page} of ${pages}`);
+  byId("page-back").disabled = page === 1;
+  byId("page-on").disabled = page === pages;
 }
 
 /** A table that is too wide scrolls within its frame. Its head can then stay in sight only within that frame. */
 function fitList() {
   const place = byId("problems");
   place.classList.toggle("scroll", (place.querySelector("table")?.offsetWidth ?? 0) > place.offsetWidth);
+  place.style.setProperty("--head", `${place.querySelector("thead, .problem-head")?.offsetHeight ?? 0}px`);
 }
 
 function taskLine(problem) {
@@ -49,8 +52,12 @@ function statusWords(chosen) {
   return `${counted(chosen.length, "problem")} of ${grouped(problems.length)}${samples}`;
 }
 
+function modelLabel(model) {
+  return make("span", { class: "model" }, make("i", { class: keyOf(model) }), ...nameNodes(index.models[model]));
+}
+
 function problemList(items, start) {
-  const names = index.models.map((name, model) => make("span", {}, make("i", { class: keyOf(model) }), ...visible(name)));
+  const names = rankedModels().map((model) => modelLabel(model));
   const hasFew = !isComparison && items.every((item) => item.problem.samples[0].length <= FEW_CELLS && !item.problem.later);
   const isDense = isComparison && items.some((item) => item.problem.samples.flat().length > MOST_LARGE_CELLS);
   return make("div", { class: isDense ? "in-columns dense" : isComparison ? "in-columns" : hasFew ? "few-samples" : "" },
@@ -60,9 +67,9 @@ function problemList(items, start) {
 
 /** A row for each problem, and a named column for each result, in the order of the table of results. */
 function problemGrid(items) {
-  const names = index.order.map((model) => make("th", { scope: "col" }, ...visible(index.models[model])));
+  const names = rankedModels().map((model) => make("th", { scope: "col" }, make("span", {}, ...visible(index.models[model]))));
   const rows = items.map(({ problem }) =>
-    make("tr", {}, make("th", { scope: "row" }, problemTitle(problem)), ...index.order.map((model) => gridCell(problem, model))));
+    make("tr", {}, make("th", { scope: "row" }, problemTitle(problem)), ...rankedModels().map((model) => gridCell(problem, model))));
   return make("table", { class: "problem-grid" },
     make("thead", {}, make("tr", {}, make("th", { scope: "col" }, "problem"), ...names)), make("tbody", {}, ...rows));
 }
@@ -74,7 +81,7 @@ function gridCell(problem, model) {
 }
 
 function problemRow(problem) {
-  return make("li", {}, problemTitle(problem), make("div", { class: "strips" }, ...allModels().map((model) => strip(problem, model))));
+  return make("li", {}, problemTitle(problem), make("div", { class: "strips" }, ...rankedModels().map((model) => strip(problem, model))));
 }
 
 function problemTitle(problem) {
@@ -102,7 +109,7 @@ function strip(problem, model) {
   const more = problem.samples[model].length - cells.length;
   const label = count ? `${name}: ${passedWords(problem, model)}` : `${name}: not judged`;
   return make("div", { class: "strip", role: "group", "aria-label": label },
-    isComparison ? make("i", { class: keyOf(model), title: name }) : "",
+    isComparison ? modelLabel(model) : "",
     make("span", { class: "rate" }, words), make("span", { class: "cells" }, ...cells, more > 0 ? `+${more}` : ""),
     passedLater(problem, model) ? make("span", { class: "later" }, `+${passedLater(problem, model)} in later tries`) : "");
 }
@@ -126,15 +133,18 @@ function moveInList(event) {
   next.focus();
 }
 
+/** The focus goes to the first row, because the reader continues there. */
 function turnPage(by) {
-  page += by;
-  showList();
+  changeFilters({ page: pageNumber() + by > 1 ? String(pageNumber() + by) : "" });
+  (byId("problems").querySelector(".open, tbody a") ?? byId("samples")).focus({ preventScroll: true });
+  byId("problems").scrollTop = 0;
   byId("samples").scrollIntoView();
 }
 
 function setUpList() {
   addEventListener("resize", fitList);
   byId("problems").addEventListener("keydown", moveInList);
+  byId("problems").addEventListener("focusin", revealFocus);
   byId("page-back").addEventListener("click", () => turnPage(-1));
   byId("page-on").addEventListener("click", () => turnPage(1));
 }

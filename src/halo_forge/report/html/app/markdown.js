@@ -1,7 +1,7 @@
-// Shows a text as Markdown, from the tree that markdown.py has parsed. Only the elements named here are made, with no
+// Shows a reply as Markdown, from the tree that markdown.py has parsed. Only the elements named here are made, with no
 // attribute that could load or run anything. The reader can switch to the raw text, and a search shows that too.
 
-const MARKDOWN_TAGS = new Set(["p", "ul", "ol", "em", "strong", "code", "table", "thead", "tbody", "tr", "th", "td"]);
+const MARKDOWN_TAGS = new Set(["p", "ul", "ol", "strong", "code", "table", "thead", "tbody", "tr", "th", "td"]);
 const PLAIN_FENCES = new Set(["", "text", "txt", "plaintext", "console", "output"]);
 const MOST_MARKS = 200;
 let showsRawText = false;

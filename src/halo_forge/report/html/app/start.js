@@ -2,6 +2,7 @@
 
 setUpFilters();
 setUpList();
+setUpPrintedList();
 setUpDetail();
 setUpLinks();
 followLink({ isFirst: true });

@@ -8,7 +8,7 @@ const hasFailed = (step) => step.calls.some((call) => call.failure);
 const repetitionAt = (episode, number) => episode.repetitions.find(({ first, last }) => first <= number && number <= last);
 
 function stepsColumn({ model, answer }, stored, language) {
-  const { system, task: request, taskTree, steps, firstSteps, hasProgram, warnings = [] } = answer.episode;
+  const { system, task: request, steps, firstSteps, hasProgram, warnings = [] } = answer.episode;
   const once = (name, content, draw) => {
     const key = `${model}/${answer.index}/${name}`;
     const state = JSON.stringify([content, wanted.text, showsRawText]);
@@ -18,7 +18,7 @@ function stepsColumn({ model, answer }, stored, language) {
   // The first two messages are stored when the episode ends. Until then, the problem's prompt stands in for them.
   const start = once("start", [request, system], () => make("li", { class: "start" },
     system && !hasProgram ? folded("System message", system) : "",
-    request ? folded("Task", request, taskTree) : stored ? promptPart(stored, language, false) : "",
+    request ? folded("Task", request) : stored ? promptPart(stored, language, false) : "",
     system && hasProgram ? folded("The program's system message", system) : "",
     ...(stored ? testParts(stored, language) : []),
     ...warnings.map((warning) => make("p", { class: "note" }, ...visible(warning)))));

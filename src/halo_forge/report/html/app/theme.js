@@ -21,6 +21,16 @@ function keepingFocus(part, redraw) {
   if (role) part.querySelector(`[data-role="${CSS.escape(role)}"]`)?.focus({ preventScroll: true });
 }
 
+/** A browser does not scroll to a focused element that is only covered by a sticky heading. The style sheet has the
+ * margins that keep it clear. */
+function revealFocus({ target }) {
+  if (hasTabbed) target.scrollIntoView({ block: "nearest", inline: "nearest" });
+}
+
+let hasTabbed = false; // whether a key is moving the focus; a live page that restores it must not scroll
+addEventListener("keydown", ({ key }) => (hasTabbed = key === "Tab" || key.startsWith("Arrow")), true);
+for (const name of ["keyup", "blur"]) addEventListener(name, () => (hasTabbed = false));
+
 /** Give `parent` these children, unless it has equal ones. A live page redraws often, and layout costs the most. */
 function updateChildren(parent, nodes) {
   const old = parent.childNodes;
@@ -30,7 +40,18 @@ function updateChildren(parent, nodes) {
 
 const updateText = (id, text) => updateChildren(byId(id), [document.createTextNode(text)]);
 
+/** The theme that the user chose last, after storing a new `choice`. A browser may refuse storage, as for a file. */
+function storedTheme(choice) {
+  try {
+    if (choice) localStorage.setItem("halo-forge-theme", choice);
+    return localStorage.getItem("halo-forge-theme");
+  } catch {
+    return choice;
+  }
+}
+
 function setUpTheme() {
+  if (storedTheme()) document.documentElement.dataset.theme = storedTheme();
   const button = byId("theme");
   const system = matchMedia("(prefers-color-scheme: dark)");
   const isDark = () => (document.documentElement.dataset.theme ?? (system.matches ? "dark" : "light")) === "dark";
@@ -39,7 +60,7 @@ function setUpTheme() {
     button.setAttribute("aria-label", isDark() ? "Use light colours" : "Use dark colours");
   };
   button.addEventListener("click", () => {
-    document.documentElement.dataset.theme = isDark() ? "light" : "dark";
+    document.documentElement.dataset.theme = storedTheme(isDark() ? "light" : "dark");
     say();
   });
   system.addEventListener("change", say);
