@@ -125,7 +125,8 @@ def outcome_chart(bars: Mapping[str, Counter[Outcome]], *, is_comparison: bool =
                 "rect", element("title", tooltip), x=x, y=y + 2, width=width, height=_BAR_HEIGHT, class_=style
             )
             address = filter_address(outcome=outcome, model=[name] if is_comparison else [])
-            body.append(element("a", part, href=address, tabindex="-1"))  # the keyboard has the filters for this
+            # It is only for a pointer. The keyboard and a screen reader have the legend and the filters.
+            body.append(element("a", part, href=address, tabindex="-1", aria_hidden="true"))
             if width > 38:  # wide enough for its label
                 body.append(_text(x + width / 2, y + 16, f"{share:.0%}", f"on-{outcome.value}", "middle"))
             x += width
