@@ -63,6 +63,14 @@ def outcome_bars(results: Sequence[Result], evidences: Sequence[ResultEvidence])
     return bars
 
 
+def as_listed(compared: Comparison | Leaderboard) -> Comparison | Leaderboard:
+    """What a page lists the samples of. A single benchmark is listed as itself, with its own ids and categories."""
+    if isinstance(compared, Comparison) or len(compared.benchmarks) != 1:
+        return compared
+    (part,) = compared.benchmarks.values()
+    return part if part.models == compared.models else compared
+
+
 def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:
     """One result per model. For a leaderboard, it combines the model's results, with each benchmark as a category."""
     if isinstance(compared, Comparison):

@@ -1,17 +1,18 @@
 """Builds a single HTML file with results and samples. It needs no network, no other file and no server.
 
 - `build`: the page's content, from a `Comparison` (of one or several results) and their stored samples
+- `analyses`, `effort`: the cards below the samples. Those of one result are laid out from `content.sections`
 - `leaderboard`: the content for several models on several benchmarks
 - `raft`: the same for a RAFT run; such a page has no list of samples
 - `runs`: the list of runs, for `halo-forge view`, which serves the same pages without the texts of the samples
-- `episodes`: an agent's sections, and its episodes as data
+- `episodes`: an agent's episodes as data, and the tasks to review
 - `markdown`, `task_starts`: parsed Markdown, and the one-line preview of each prompt
 - `charts`, `scatter`: the charts, as SVG within the page
 - `packing`: the samples as data within the page, cut if necessary
 - `parts`: sections, SVG elements and texts that are safe to insert
 
-The browser gets ``page.html.j2``, ``style.css`` and ``app/``. Text from a model is untrusted. It is in the page only as
-data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
+The browser gets ``page.html.j2``, the style sheets and ``app/``. Text from a model is untrusted. It is in the page only
+as data, and the page's script inserts it as text nodes, never as markup. The two samples on the page of a RAFT
 run are escaped. If that ever fails, the CSP still blocks all other scripts and all requests.
 
 Limits: browsers older than Chrome 80, Firefox 113 and Safari 16.4 show everything except the samples.
@@ -31,7 +32,8 @@ from markupsafe import Markup
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
-from halo_forge.report.content.comparison_text import Cell, without_empty_columns
+from halo_forge.report.content.cells import Cell, without_empty_columns
+from halo_forge.report.content.chart_data import as_listed
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
@@ -47,16 +49,18 @@ from halo_forge.types.caveat_kinds import Severity
 from halo_forge.version import __version__
 
 _SCRIPTS = (
-    *("theme", "text", "highlight", "markdown", "diff", "data", "filters", "links"),
-    *("episode", "steps", "detail", "episode_table", "list", "sort", "refresh", "writing", "follow", "start"),
+    *("theme", "print", "text", "highlight", "markdown", "diff", "data", "filters", "links"),
+    *("episode", "steps", "detail", "episode_table", "list", "printed_list"),
+    *("sort", "refresh", "writing", "follow", "start"),
 )
-_RUN_LIST_SCRIPTS = ("theme", "sort", "refresh", "runs")
+_RUN_LIST_SCRIPTS = ("theme", "print", "sort", "refresh", "runs")
 
 
 def evidences_of(
     comparison: Comparison | Leaderboard, read: Callable[[Result], ResultEvidence] = evidence_of
 ) -> list[ResultEvidence]:
     """The stored samples and problems for each row of a report. `read` returns those of one result."""
+    comparison = as_listed(comparison)
     if isinstance(comparison, Leaderboard):
         return [joined_evidence(comparison.results(model), read) for model in comparison.models]
     return [read(row.result) for row in comparison.rows]
@@ -95,7 +99,7 @@ def runs_to_html(folder: str, runs: Sequence[ListedRun], pause_s: float) -> byte
 
 def raft_to_html(run: RaftRun) -> bytes:
     """The report of a run of RAFT."""
-    return _page(raft_content(run), ["theme"])
+    return _page(raft_content(run), ["theme", "print"])
 
 
 def _content(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
@@ -116,7 +120,7 @@ def _page(
     pause_s: float | None = None,
 ) -> bytes:
     """The complete HTML file. Without an `index`, the page has no list of samples."""
-    style = _read_asset("style.css")
+    style = _read_asset("style.css") + _read_asset("print.css")
     sources = "\n".join(_read_asset("app", f"{name}.js") for name in scripts)
     script = f'"use strict";\n(() => {{\n{sources}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
     text = _template().render(
