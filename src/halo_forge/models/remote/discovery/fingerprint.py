@@ -38,7 +38,8 @@ _TEST_QUESTIONS = (
     "Why is my loop slow?",
 )
 _REPLY_TOKENS = 24
-_BLOCKS, _BLOCK_BYTES = 256, 16 * 1024  # only these blocks are hashed, because a file may have hundreds of gigabytes
+# A file may have hundreds of gigabytes, so only some blocks are hashed: their number, and their size.
+_COARSE, _FINE = (256, 16 * 1024), (16_384, 512)  # the fine ones also meet a tuned attention matrix among many experts
 
 _MIN_LOGPROB = -4.0  # a candidate with a lower log-probability is too noisy to compare
 _MAX_SAME_DISTANCE, _MIN_OTHER_DISTANCE = 0.002, 1.0  # mean differences of log-probabilities
@@ -51,6 +52,7 @@ _FACT_NAMES = {
     "n_vocab": "the size of the vocabulary",
     "size": "the size of the weights",
     "file": "the content of its file",
+    "fine_blocks": "the content of its file",
     "adapters": "the number or the scale of its adapters",
     "adapter_files": "the content of its adapters",
 }
@@ -145,11 +147,15 @@ async def take_fingerprint(client: ServerClient, model: ServedModel, *, may_gene
     adapters = await _adapters(client) if model.kind is LLAMACPP else None
     if (path := await _weights_path(client, model)) is not None:  # hashed, because it may show a user's name
         fingerprint["path"] = _digest(" ".join([path, *(adapters or ())]))
-    if model.file is not None and (file_hash := _sampled_hash(model.file)) is not None:
-        fingerprint["file"] = file_hash
+    if model.file is not None and (file_hash := _sampled_hash(model.file, *_COARSE)) is not None:
+        fingerprint |= {"file": file_hash, "fine_blocks": _sampled_hash(model.file, *_FINE)}
     if adapters is not None:
         fingerprint["adapters"] = list(adapters.values())
-    if adapters and model.file is not None and all(hashes := [_sampled_hash(Path(name)) for name in adapters]):
+    if (
+        adapters
+        and model.file is not None
+        and all(hashes := [_sampled_hash(Path(name), *_COARSE) for name in adapters])
+    ):
         fingerprint["adapter_files"] = hashes
     if model.has_ollama_api:
         fingerprint |= await _of_ollama(client, model)
@@ -230,16 +236,16 @@ def _digest(text: str) -> str:
     return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:32]
 
 
-def _sampled_hash(file: Path) -> str | None:
-    """A hash of evenly spaced blocks of a GGUF file and its parts. Training changes nearly all blocks."""
+def _sampled_hash(file: Path, blocks: int, block_bytes: int) -> str | None:
+    """A hash of evenly spaced blocks of a GGUF file and its parts."""
     digest = hashlib.sha256()
     try:
         for part in (file.parent / name for name in part_names(file.name)):
             size = part.stat().st_size
             with part.open("rb") as content:
-                for start in range(0, size, max(_BLOCK_BYTES, size // _BLOCKS)):
+                for start in range(0, size, max(block_bytes, size // blocks)):
                     content.seek(start)
-                    digest.update(content.read(_BLOCK_BYTES))
+                    digest.update(content.read(block_bytes))
     except OSError:
         return None
     return digest.hexdigest()[:32]
