@@ -12,6 +12,7 @@ import os
 import ssl
 import urllib.request
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from urllib.parse import quote, urlsplit
 
 import certifi
@@ -89,3 +90,10 @@ def _covers(entry: str, host: str, port: int | None) -> bool:
         return ipaddress.ip_address(host) in ipaddress.ip_network(entry.strip("[]"), strict=False)
     domain = entry.rpartition("://")[2].partition("/")[0].lstrip("*.").removesuffix(f":{port}")
     return entry == "*" or f".{host}".endswith(f".{domain}")
+
+
+def is_loopback(host: str) -> bool:
+    try:
+        return host == "localhost" or ip_address(host).is_loopback
+    except ValueError:
+        return False

@@ -100,7 +100,7 @@ def test_a_broken_compiler_is_an_error_of_the_server(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
     async def reward(server: JudgeServer, answer: str) -> tuple[int, Any]:
-        async with httpx2.AsyncClient(transport=httpx2.ASGITransport(server.app()), base_url="http://judge") as client:
+        async with httpx2.AsyncClient(transport=httpx2.ASGITransport(server.app()), base_url="http://[::1]") as client:
             response = await client.post("/get_reward", json={"response": answer, "label": C_PROBLEM})
         return response.status_code, response.json()
 

@@ -338,6 +338,25 @@ def test_the_open_requests_share_a_limit(monkeypatch: pytest.MonkeyPatch) -> Non
         judge.close()
 
 
+@pytest.mark.parametrize(
+    ("headers", "token", "status"),
+    [
+        ({"Origin": "https://example.invalid"}, None, 403),
+        ({"Origin": "null"}, None, 403),
+        ({"Host": "localhost.example.invalid:8080"}, None, 403),
+        ({"Host": "localhost:9"}, None, 422),
+        ({"Host": "proxy.example.invalid", "Authorization": f"Bearer {TOKEN}"}, TOKEN, 422),
+    ],
+)
+def test_without_a_token_a_web_page_is_refused(headers: dict[str, str], token: str | None, status: int) -> None:
+    async def post_nothing() -> int:
+        transport = httpx2.ASGITransport(app.JudgeServer(None, None, workers=1, queue=0, token=token).app())
+        async with httpx2.AsyncClient(transport=transport, base_url="http://127.0.0.1") as client:
+            return (await client.post("/run_code", headers=headers, content="{}")).status_code
+
+    assert asyncio.run(post_nothing()) == status
+
+
 def test_an_address_that_others_can_reach_needs_a_token() -> None:
     with pytest.raises(UserError, match="set HALO_FORGE_TOKEN"):
         check_access("example.invalid", None)

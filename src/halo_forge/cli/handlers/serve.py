@@ -11,6 +11,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import ClassVar
 
+from halo_forge._util.network import is_loopback
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.serve import ServeOptions
 from halo_forge.cli.terminal import note, stoppable
@@ -131,7 +132,7 @@ def check_access(host: str, token: str | None) -> None:
     """Refuse to listen on an address that other machines can reach, unless there is a token."""
     if token == "":
         raise UserError("the token is empty; give --token or HALO_FORGE_TOKEN a long random text")
-    if token is None and not _is_loopback(host):
+    if token is None and not is_loopback(host):
         raise UserError(
             f"--host {quote(host)}: others could run programs here; set HALO_FORGE_TOKEN to a long random text, which "
             "every request then has to include"
@@ -149,10 +150,3 @@ def listen(host: str, port: int) -> socket.socket:
     # headers.
     listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return listener
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return host == "localhost" or ip_address(host).is_loopback
-    except ValueError:
-        return False

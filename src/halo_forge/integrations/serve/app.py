@@ -25,6 +25,7 @@ from typing import Any
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 from pydantic import BaseModel, ValidationError
 from starlette.applications import Starlette
+from starlette.middleware import Middleware
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
@@ -33,6 +34,7 @@ from halo_forge._util.readers.json_errors import describe_json_error
 from halo_forge._util.readers.json_size import BYTES_PER_VALUE, count_values
 from halo_forge.errors import JudgeError, ToolchainError, UserError
 from halo_forge.integrations.serve import run_code
+from halo_forge.integrations.serve.local_only import LocalOnly
 from halo_forge.integrations.serve.nemo_gym import bodies
 from halo_forge.integrations.serve.programs import ProgramRunner
 from halo_forge.integrations.serve.sessions import COOKIE, Sessions
@@ -101,7 +103,7 @@ class JudgeServer:
     Attributes:
         workers: how many answers the judge judges at the same time.
         queue: how many further requests may wait.
-        token: if given, every request except ``/health`` has to include it.
+        token: if given, every request except ``/health`` has to include it. Otherwise `LocalOnly` applies.
         sessions: agent episodes, which are served through NeMo Gym's routes.
         allow_in_process: whether ``/get_reward`` accepts passes that can be forged.
         no_verdict: its reward for an answer that cannot get a verdict; ``None`` fails the request.
@@ -153,6 +155,7 @@ class JudgeServer:
                 Route("/metrics", self._metrics),
                 *(() if self.sessions is None else self._session_routes(self.sessions)),
             ],
+            middleware=[Middleware(LocalOnly)] if self.token is None else [],
             max_body_size=MAX_BODY_BYTES,
         )
 
