@@ -1,8 +1,10 @@
 """Counts what the requests to a paid model cost, and starts none that could pass the user's limit.
 
-Each request is booked with an estimate before it is sent, and corrected when its counts arrive. While it runs, it is
-reserved at its token limit, because the longest answers finish last. Only while the run is projected to stay far below
-the limit, it is reserved by the lengths of the answers so far.
+A running request is reserved at its token limit, because the earlier answers say nothing about the next one. So the
+bill can pass the limit only by a request that runs alone.
+
+The ledger gets an estimate before a request is sent, which stays if the process is killed, and the counts when they
+arrive. docs/internals/servers.md lists the estimates.
 """
 
 from __future__ import annotations
@@ -13,30 +15,43 @@ import os
 import threading
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
-from halo_forge.errors import GenerationStopped
+from halo_forge.errors import GenerationStopped, StoreError
 from halo_forge.types import Prices
 from halo_forge.types.figures import ONLY_STATED_COSTS
 from halo_forge.types.usage import NO_TOKENS, Charge, Spent, Usage
 
 _POLL_S = 0.02  # the servers of one run have an event loop each, so they can share no condition
-_FAR_BELOW = 0.5  # of the limit
-_MARGIN, _ENOUGH_ANSWERS = 2, 16  # a multiple of the longest answer, which is higher while there are fewer answers
+_LOOK_EVERY_S = 2.0  # at the progress of a running request
+_MARGIN = 2  # on the tokens that a stream has shown, because some services show only a summary of the thinking
+_HEADROOM = 1.25  # on a running request's estimate, so that the ledger gets only a few lines for it
 _HIDDEN_TOKENS_PER_S = 300  # several times the usual speed of the services that hide a model's thinking
 _AT_ONCE_S = (0.25, 2.0)  # an error comes at once if it is quicker than any answer, within these bounds
 
 
 @dataclass(eq=False)
 class Booking:
-    """One request. `most` has the tokens of its prompt and its limit, and `priced` adds their listed cost."""
+    """One request.
+
+    Attributes:
+        most: the tokens of its prompt and of its limit.
+        priced: adds the listed cost to some tokens.
+        shown: counts the tokens that its stream has shown so far.
+        is_short_test: whether it tests the server with a few tokens.
+    """
 
     most: Usage
     priced: Callable[[Usage], Usage] = lambda usage: usage
+    shown: Callable[[], int] = lambda: 0
+    is_short_test: bool = False
     id: str = field(default_factory=lambda: os.urandom(6).hex())
     started: float = 0.0
-    prompt_cost: float = 0.0
     most_cost: float = 0.0
+    _last_shown: int = 0
+    _looked_after_s: float = 0.0
+    _silent_s: float = 0.0
 
     @property
     def seconds(self) -> float:
@@ -45,32 +60,13 @@ class Booking:
     def usage_with(self, tokens: float) -> Usage:
         return self.priced(replace(self.most, completion=math.ceil(min(tokens, self.most.completion or 0))))
 
-    def cost_with(self, tokens: float) -> float:
-        share = min(1.0, tokens / (self.most.completion or 1))
-        return self.prompt_cost + share * (self.most_cost - self.prompt_cost)
-
-
-@dataclass(slots=True)
-class _Answers:
-    """The lengths and the times of this session's answers."""
-
-    count: int = 0
-    longest: int = 0
-    quickest_s: float = math.inf
-    slowest_s: float = 0.0
-
-    def add(self, tokens: int, seconds: float) -> None:
-        self.count += 1
-        self.longest = max(self.longest, tokens)
-        self.quickest_s, self.slowest_s = min(self.quickest_s, seconds), max(self.slowest_s, seconds)
-
-    @property
-    def margin(self) -> float:
-        return _MARGIN * max(1, _ENOUGH_ANSWERS / max(1, self.count))
-
-    def cautious_tokens(self, seconds: float) -> float:
-        """What a request may write. The answers say nothing about one that has outlasted them all."""
-        return self.margin * self.longest if seconds < self.slowest_s else math.inf
+    def tokens_so_far(self) -> float:
+        """A high estimate: what the stream has shown, and what the model may have thought while it was silent."""
+        shown, seconds = self.shown(), self.seconds
+        if not self._last_shown or shown == self._last_shown:
+            self._silent_s += seconds - self._looked_after_s
+        self._last_shown, self._looked_after_s = shown, seconds
+        return _MARGIN * shown + _HIDDEN_TOKENS_PER_S * self._silent_s
 
 
 class Spending:
@@ -79,7 +75,6 @@ class Spending:
     Attributes:
         spent: the cost of the requests that have ended, including those of earlier sessions.
         limits_requests: false if the caller reserves money itself, for several requests together.
-        projected: gives the run's expected total, or ``None`` if that is not known yet.
         correct_estimates: replaces the stored estimates of requests by their tokens, and returns the dollars saved.
     """
 
@@ -88,9 +83,8 @@ class Spending:
         self.limit: float | None = None
         self.spent = Spent()
         self.limits_requests = True
-        self.projected: Callable[[], float | None] = lambda: None
         self.correct_estimates: Callable[[Mapping[str, int]], float] = lambda tokens: 0.0
-        self._answers = _Answers()
+        self._longest_answer, self._quickest_answer_s = 0, math.inf  # of this session
         self._running: set[Booking] = set()
         self._reserved: list[float] = []
         self._waiting_turns: list[int] = []
@@ -122,7 +116,7 @@ class Spending:
         The conversation with the most `turns` goes first, so that the last money finishes some of them.
         """
         if self.limit is not None and self.limits_requests:
-            booking.prompt_cost, booking.most_cost = (self.cost(booking.usage_with(n)) for n in (0, math.inf))
+            booking.most_cost = self.cost(booking.usage_with(math.inf))
 
         self._waiting_turns.append(turns)
         try:
@@ -131,22 +125,27 @@ class Spending:
         finally:
             self._waiting_turns.remove(turns)
 
+        if self.prices is not None:
+            asyncio.get_running_loop().call_later(_LOOK_EVERY_S, self._follow, booking, 0)
+
     def settle(self, booking: Booking, usage: Usage = NO_TOKENS, *, is_estimate: bool = False) -> None:
         """Correct a booking. Without `usage`, the request was free."""
         with self._lock:
             self._running.remove(booking)
             self._charge(Charge(booking.id, usage, is_estimate))
 
-    def settle_broken(self, booking: Booking, seen_tokens: int, *, stopped_answers: int = 0) -> None:
-        """Close a booking that gets no counts. The model may have thought unseen, and may have written on.
+    def settle_broken(self, booking: Booking, *, stopped_answers: int = 0) -> None:
+        """Close a booking that gets no counts. Unless its stream has started, the model may write on unseen.
 
-        `stopped_answers` counts the answers that have most likely ended with the request, so that its time limits them.
+        `stopped_answers` counts the answers that have most likely ended with the request all the same.
         """
-        unseen = self._answers.cautious_tokens(booking.seconds)
-        if stopped_answers and unseen == math.inf:
-            by_time = stopped_answers * _HIDDEN_TOKENS_PER_S * booking.seconds
-            unseen = max(by_time, _MARGIN * self._answers.longest)
-        self.settle(booking, booking.usage_with(max(_MARGIN * seen_tokens, unseen)), is_estimate=True)
+        if booking.shown():
+            tokens = booking.tokens_so_far()
+        elif stopped_answers:
+            tokens = stopped_answers * max(booking.tokens_so_far(), _MARGIN * self._longest_answer)
+        else:
+            tokens = math.inf
+        self.settle(booking, booking.usage_with(tokens), is_estimate=True)
 
     def recount(self, tokens: Mapping[str, int]) -> None:
         """Count the stopped requests with these ids by the tokens that they have written, and not by estimates."""
@@ -155,7 +154,8 @@ class Spending:
 
     def note_answer(self, booking: Booking, tokens: int) -> None:
         with self._lock:
-            self._answers.add(tokens, booking.seconds)
+            self._longest_answer = max(self._longest_answer, tokens)
+            self._quickest_answer_s = min(self._quickest_answer_s, booking.seconds)
 
     def affordable_tokens(self, share: float) -> int | None:
         """The output tokens that a `share` of the remaining money pays for; ``None`` without a limit or a price."""
@@ -165,12 +165,12 @@ class Spending:
     def has_ended_at_once(self, booking: Booking) -> bool:
         """Whether a request has ended too soon for the model to have worked on it."""
         least_s, most_s = _AT_ONCE_S
-        return booking.seconds < min(most_s, max(least_s, self._answers.quickest_s))
+        return booking.seconds < min(most_s, max(least_s, self._quickest_answer_s))
 
     def reserve(self, dollars: float, expected: float) -> bool:
         """Reserve `dollars` if the `expected` cost fits now. Raises `GenerationStopped` if it never will."""
         with self._lock:
-            if fits := self._fits(self._reserved, expected):
+            if fits := self._fits(self.spent.total + expected, self._reserved):
                 self._reserved.append(dollars)
         return fits
 
@@ -180,27 +180,36 @@ class Spending:
 
     def _try_to_book(self, booking: Booking) -> bool:
         with self._lock:
-            expected = min(booking.most_cost, self.spent.total / max(1, self.spent.requests))
-            if booking.most_cost and not self._fits(self._reservations(), expected):
+            if booking.most_cost and not self._has_money_for(booking):
                 return False
 
-            # This entry stays if the process is killed.
-            self._record(Charge(booking.id, booking.usage_with(self._answers.cautious_tokens(0)), is_estimate=True))
+            self._record(Charge(booking.id, booking.usage_with(math.inf), is_estimate=True))
             booking.started = time.monotonic()
             self._running.add(booking)
         return True
 
-    def _reservations(self) -> list[float]:
-        assert self.limit is not None
-        projected, answers = self.projected(), self._answers
-        if projected is None or projected > _FAR_BELOW * self.limit:
-            return [one.most_cost for one in self._running]
-        # Some request always outlasts the others, so the margin applies to the time too.
-        return [one.cost_with(answers.cautious_tokens(one.seconds / answers.margin)) for one in self._running]
+    def _has_money_for(self, booking: Booking) -> bool:
+        # A test may show that stopped answers can be continued, which corrects their estimates.
+        spent = self.spent.known if booking.is_short_test else self.spent.total
+        reserved = [one.most_cost for one in self._running]
+        # Alone, a request needs only the mean cost. Otherwise a limit below the most that it can cost would allow none.
+        usual = min(booking.most_cost, self.spent.total / max(1, self.spent.requests))
+        return self._fits(spent + (booking.most_cost if reserved else usual), reserved)
 
-    def _fits(self, reserved: list[float], expected: float) -> bool:
+    def _follow(self, booking: Booking, recorded_tokens: float) -> None:
+        """Keep the ledger's estimate of a running request a little ahead of its stream, in case of a kill."""
+        tokens = booking.tokens_so_far() + _HIDDEN_TOKENS_PER_S * _LOOK_EVERY_S
+        with self._lock, suppress(StoreError):  # the next sample that is stored reports a full disk
+            if booking not in self._running:
+                return
+            if tokens > recorded_tokens and booking.shown():
+                recorded_tokens = _HEADROOM * tokens
+                self._record(Charge(booking.id, booking.usage_with(recorded_tokens), is_estimate=True))
+        asyncio.get_running_loop().call_later(_LOOK_EVERY_S, self._follow, booking, recorded_tokens)
+
+    def _fits(self, dollars: float, reserved: list[float]) -> bool:
         assert self.limit is not None
-        if self.spent.total + sum(reserved) + expected < self.limit:
+        if dollars + sum(reserved) < self.limit:
             return True
         if not reserved:
             raise self._stopped()

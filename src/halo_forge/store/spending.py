@@ -1,6 +1,6 @@
 """``x.spending.jsonl``: the tokens of every paid request of a run, including those that gave no sample.
 
-A request gets a line with an estimate when it starts, and a line that replaces it when it ends.
+A request gets a line with an estimate when it starts, and further lines that replace it, the last when it ends.
 """
 
 from __future__ import annotations

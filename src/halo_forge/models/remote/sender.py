@@ -25,6 +25,7 @@ from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_kinds import OLLAMA, Api
 from halo_forge.models.remote.server_limits import ServerLimits
+from halo_forge.models.remote.tiers import Tier
 from halo_forge.models.spending import Booking, Spending
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.usage import Usage
@@ -41,7 +42,7 @@ class _PaidReader[T](Reader[T], Protocol):
     def has_counts(self) -> bool: ...
 
     @property
-    def tier(self) -> str | None: ...
+    def tier(self) -> Tier: ...
 
 
 def control_question(prompt: Prompt) -> Prompt:
@@ -82,9 +83,10 @@ class Sender:
             if request.prompt.running is not None and not is_test:
                 opening = self.opened_thinking.known if self.fmt.style is PromptStyle.CHAT else None
                 reader.report = StreamReport(request, booking.id, opening.marks.opening if opening else "", held_back)
+            is_short = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
+            booking.is_short_test = is_test and is_short
             choices = await self._post(request, body, reader, booking)
             seconds = round(min(booking.seconds, choices[0].seconds or math.inf), 4)  # without the wait in its queue
-            is_short = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
             if (tokens := choices[0].usage.completion) and not (is_test or is_short):
                 self.spending.note_answer(booking, tokens)
             return [
@@ -139,6 +141,7 @@ class Sender:
         api = self.fmt.api
         url = f"{self.client.root if api.is_ollama_native else self.client.base}{api.value}"
         headers = request_headers(request, self.settings, self.fmt)
+        booking.shown = lambda: (reader.usage or Usage()).completion or 0
         await self.spending.book(booking, len(request.prompt.messages))
 
         is_broken, stopped_answers = True, 0
@@ -170,8 +173,7 @@ class Sender:
     def _settle[T](self, booking: Booking, reader: _PaidReader[T], stopped_answers: int, *, is_broken: bool) -> None:
         usage = reader.usage
         if is_broken and not reader.has_counts:
-            seen_tokens = (usage or Usage()).completion or 0
-            self.spending.settle_broken(booking, seen_tokens, stopped_answers=stopped_answers)
+            self.spending.settle_broken(booking, stopped_answers=stopped_answers)
         elif usage is None:
             self.spending.settle(booking)
         else:

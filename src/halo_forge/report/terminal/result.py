@@ -332,6 +332,8 @@ def _usage_lines(result: Result, *, shows_hardware: bool) -> Iterator[Text]:
         yield Text(f"spent in all: {known} as counted, and an estimated {estimated} for requests without counts")
     elif spending is not None and result.beginning is not None:
         yield Text(f"spent in all: {format_dollars(spending.known)}, with the answers that do not count yet")
+    elif spending is not None and spending.known > 1.005 * _cost_of_tries(result):
+        yield Text(f"spent in all: {format_dollars(spending.known)}, with the requests that gave no counted answer")
     if (repeats := result.samples.repeats) and is_verbose():
         yield Text(f"judged once: {pluralise(repeats, 'sample')} repeated a program, and got its verdict")
     if is_verbose() or tokens.completion is None or timing.generation_time is None:
@@ -355,6 +357,11 @@ def _time_line(timing: Timing) -> Iterator[Text]:
         phases.insert(0, f"loading {format_seconds(timing.load_time)}")
     if phases:
         yield Text("time: " + ", ".join(phases))
+
+
+def _cost_of_tries(result: Result) -> float:
+    first = None if result.cost is None else result.cost.total
+    return sum(filter(None, (first, *(retry.cost for retry in result.later_tries.values()))))
 
 
 def _cost(cost: Cost) -> str:

@@ -171,7 +171,7 @@ class Generation:
         self._load()
         counts.outage_s = partial(outage_s, self.model.engine)
         counts.running = self._running
-        counts.follow(spending_of(self.model.engine))
+        counts.spending = spending_of(self.model.engine)
         with contextlib.ExitStack() as stack:
             try:
                 generate = self._watched(stack.enter_context(self._open_solver(counts, shown)), scope, counts)

@@ -83,7 +83,7 @@ class LaterTries:
 
     def _run_round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> EngineError | None:
         counts = Counts(len(failures), try_number=number, outage_s=self.outage_s, running=self.running)
-        counts.follow(self.spending)
+        counts.spending = self.spending
         for stored in store.read_judged():
             if stored.sample.key in failures:
                 counts.resumed(stored.sample.key, stored.verdict.outcome, stored.verdict.wall_s)

@@ -92,12 +92,6 @@ class Counts:
     _interim_results: tuple[float, InterimResults] | None = None  # cache: (computed at, value)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
-    def follow(self, spending: Spending | None) -> None:
-        """Show `spending` in the progress, and give it the projected total."""
-        self.spending = spending
-        if spending is not None:
-            spending.projected = self.projected_cost
-
     def resumed(self, key: SampleKey, outcome: Outcome, wall_s: float | None) -> None:
         """Count a verdict of an earlier session if it is in `scope`. Call this only before the work starts."""
         if self.scope is None or self.scope.has(key):

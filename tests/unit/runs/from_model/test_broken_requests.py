@@ -15,6 +15,7 @@ from statistics import fmean
 from typing import Any
 
 import pytest
+from rich.console import Console
 
 from halo_forge.comparison import side_by_side
 from halo_forge.errors import Cancelled
@@ -25,11 +26,14 @@ from halo_forge.models.remote.connecting.http import RetryPolicy
 from halo_forge.models.remote.discovery.listed_prices import Pricing
 from halo_forge.models.spending import Spending
 from halo_forge.report.content.plan_text import full_text
+from halo_forge.report.terminal.result import render
+from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
 from halo_forge.types.events import Progress
 from support.patience import SOON_S
 from support.runs.running import RIGHT, Events, plan, read_json, read_lines, refusal, run, spec, write_problems
-from support.servers.serving import Act, Body, End, delta, error, prompt_of, serving, stream
+from support.servers.serving import Act, Body, End, delta, error, serving, stream
+from support.servers.writer import prose
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
 
@@ -56,6 +60,12 @@ def at_openai(monkeypatch: pytest.MonkeyPatch) -> None:
     )
 
 
+def printed(result: Result) -> str:
+    with (console := Console(width=200)).capture() as captured:
+        console.print(render(result))
+    return captured.get()
+
+
 def answered(tokens: int = 1000, tier: str | None = None) -> Act:
     choice = {"message": {"content": RIGHT}, "finish_reason": "stop"}
     return Act({"choices": [choice], "usage": {"prompt_tokens": 20, "completion_tokens": tokens}, "service_tier": tier})
@@ -66,9 +76,17 @@ def published_lengths(draw: random.Random) -> list[int]:
     return [math.ceil(median * draw.lognormvariate(0, math.log(high / median) / 1.645)) for _ in range(200)]
 
 
+def in_drawn_order(lengths: Sequence[int], draw: random.Random) -> list[int]:
+    """The lengths as they are, sorted either way, or with some short answers before all others take the longest."""
+    sudden = [min(lengths)] * draw.randrange(1, 40) + [max(lengths)] * len(lengths)
+    return draw.choice([list(lengths), sorted(lengths), sorted(lengths, reverse=True), sudden, sudden])
+
+
 @dataclass
 class Gateway:
-    """It hides the thinking, loses the answers above `patience` and some others, and bills each of them in full.
+    """It gives its `lengths` in their order, and loses the answers above `patience` and some others.
+
+    It hides the thinking, and bills a lost answer in full. If it `shows_thinking`, it stops when its stream breaks.
 
     Attributes:
         left_by_kill: the run's files as they were at the request `kill_at`. Later requests are refused, and free.
@@ -78,11 +96,12 @@ class Gateway:
     patience: float
     chance: float
     failure: Act
+    shows_thinking: bool
     tier: str | None = None
     tokens_per_usd: float = TOKENS_PER_USD
     kill_at: float = math.inf
     left_by_kill: dict[Path, bytes] = field(default_factory=dict)
-    bill: float = 0.0
+    billed_tokens: list[int] = field(default_factory=list)
 
     def __call__(self, number: int, body: Body) -> Act:
         if number > self.kill_at:
@@ -90,25 +109,30 @@ class Gateway:
         if number == self.kill_at:
             self.left_by_kill = {file: file.read_bytes() for file in Path().glob("r.*.jsonl")}
 
-        whole = random.Random(f"{prompt_of(body)} {body.get('seed')}").choice(self.lengths)
+        whole = self.lengths[len(self.billed_tokens) % len(self.lengths)]
         tokens, draw = min(whole, body["max_tokens"]), random.Random(f"{whole} {number}")
-        self.bill += tokens / self.tokens_per_usd
-        if draw.random() < self.chance:
-            return replace(BROKEN, after_s=draw.uniform(0, tokens) / TOKENS_PER_S)
         act = self.failure if tokens > self.patience else answered(tokens, self.tier)
-        return replace(act, after_s=min(tokens, self.patience) / TOKENS_PER_S)
+        written = int(min(tokens, self.patience))
+        if draw.random() < self.chance:
+            act, written = BROKEN, draw.randint(1, tokens)
+            if self.shows_thinking:
+                act, tokens = stream(delta(reasoning_content=prose(written))), written
+        self.billed_tokens.append(tokens)
+        return replace(act, after_s=written / TOKENS_PER_S)
 
 
 @pytest.mark.nightly(after=3)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 200))
-def test_the_bill_stays_near_the_limit_through_breaks_time_outs_and_kills(
+def test_the_bill_stays_within_one_answer_of_the_limit_through_any_order_breaks_and_kills(
     seed: int, monkeypatch: pytest.MonkeyPatch, record_property: Callable[[str, object], None]
 ) -> None:
     draw = random.Random(seed)
-    lengths = sorted(published_lengths(draw))
+    drawn = published_lengths(draw)
+    lengths = sorted(drawn)
     patience = draw.choice([math.inf, lengths[int(draw.uniform(0.7, 0.98) * len(lengths))]])
-    gateway = Gateway(lengths, patience, draw.choice([0, 0.03, 0.2]), draw.choice([BROKEN, TIMED_OUT, SILENT]))
-    max_tokens = draw.choice([None, lengths[-1] + 1])
+    failures = draw.choice([0, 0.03, 0.2]), draw.choice([BROKEN, TIMED_OUT, SILENT]), draw.choice([False, True])
+    gateway = Gateway(in_drawn_order(drawn, draw), patience, *failures)
+    max_tokens = draw.choice([None, lengths[-1] + 1, lengths[-1] + 1])
     prices: Body = PRICES
     if seed % 2:
         at_openai(monkeypatch)
@@ -128,9 +152,18 @@ def test_the_bill_stays_near_the_limit_through_breaks_time_outs_and_kills(
             for file in {*Path().glob("r.*.jsonl"), *gateway.left_by_kill} if gateway.left_by_kill else ():
                 file.write_bytes(gateway.left_by_kill.get(file, b""))
 
-    allowed = max(0.05 * limit, 2 * (max_tokens or 36_864) / gateway.tokens_per_usd)
-    record_property("bill, limit and allowed excess", (gateway.bill, limit, allowed))
-    assert 0 < gateway.bill <= limit + allowed
+    bill, one_answer = (total(gateway.billed_tokens) / gateway.tokens_per_usd for total in (sum, max))
+    record_property("bill, limit and one answer", (bill, limit, one_answer))
+    assert 0 < bill <= limit + one_answer
+
+
+def test_the_summary_shows_what_was_paid_if_that_is_more_than_the_samples_cost() -> None:
+    ended = Act(answered().content | {"choices": [{"message": {"content": RIGHT}, "finish_reason": "error"}]})
+    with serving(lambda number, _: answered() if number else ended) as server:
+        result, _ = run(model=server.url, samples=1, limit=1, **PRICES)
+        plain, _ = run(model=server.url, samples=1, limit=1, output="plain.json", **PRICES)
+    assert (result.cost.total, "spent in all: $0.2" in printed(result)) == (0.1, True)
+    assert "spent in all" not in printed(plain)
 
 
 def test_each_reply_has_the_price_of_its_tier_and_a_run_resumes_in_another(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,7 +19,7 @@ from halo_forge.store.spending import read_spent
 from halo_forge.types import Prices
 from halo_forge.types.events import Event, Progress
 from halo_forge.types.running import AnswerProgress
-from support.runs.running import RIGHT, WRONG, files_in, read_lines, refusal, run, spec, write_problems
+from support.runs.running import RIGHT, WRONG, files_in, read_lines, refusal, run, spec, write_lines, write_problems
 from support.servers.serving import Act, Body, End, delta, serving, stream
 from support.servers.thinking_forms import is_question
 from support.servers.writer import PROMPT_TOKENS, Writer, prose, tokens_of
@@ -173,6 +173,15 @@ def test_the_spending_counts_a_continued_token_once() -> None:
     finished(writer := Writer(THOUGHT), **prices)
     spent = read_spent(RunFiles.of(Path("r.json")), Prices(0, 1000))
     assert spent.total == pytest.approx((600 + writer.tokens) / 1000)
+
+
+def test_a_kill_whose_estimate_exceeds_the_limit_is_corrected_by_the_stored_tokens() -> None:
+    prices = {"price_in": 0, "price_out": 1000, "max_cost": 5}  # the token limit would cost $37
+    stopped(pausing(Writer(THOUGHT), 600), 600, **prices)
+    write_lines("r.spending.jsonl", read_lines("r.spending.jsonl")[:1])  # the line from the request's start
+    result, _ = finished(writer := Writer(THOUGHT), **prices)
+    assert result.passed == 1
+    assert result.spending.known + result.spending.estimated == pytest.approx((600 + writer.tokens) / 1000)
 
 
 def test_a_servers_template_with_the_date_is_not_reproducible() -> None:

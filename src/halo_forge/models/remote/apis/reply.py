@@ -36,6 +36,7 @@ from halo_forge.models.remote.failures import AnswerFailed, BrokenStream, EmptyA
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.remote.services import TIER_FIELD
+from halo_forge.models.remote.tiers import Tier
 from halo_forge.types import FinishReason, JSONObject
 from halo_forge.types.thinking import THINK, has_unfinished_thinking, thinks
 from halo_forge.types.usage import Usage
@@ -98,7 +99,7 @@ class StartReader:
 
     is_done = False
     has_counts = False
-    tier = None
+    tier = Tier()
     _has_event = False
 
     @property
@@ -145,9 +146,9 @@ class ReplyReader:
         return self._early_end is not None
 
     @property
-    def tier(self) -> str | None:
+    def tier(self) -> Tier:
         """The tier in which the service says that it has served the request."""
-        return _clean_name(self._received.tier or self._received.usage.get(TIER_FIELD))
+        return Tier.of({TIER_FIELD: self._received.tier}).or_else(Tier.of(self._received.usage))
 
     @property
     def has_counts(self) -> bool:
