@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import cast
 
 from halo_forge._util.processes.remote import ParentConnection, to_picklable_error
+from halo_forge._util.processes.signals import stop_signals
 from halo_forge._util.processes.threads import periodically, start_daemon
 from halo_forge.errors import EngineError, HaloForgeError, first_line
 from halo_forge.models.base import capabilities
@@ -93,7 +94,7 @@ class _Parent(ParentConnection):
 
 
 def main(descriptor: int) -> None:
-    for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler signals every process; leave it to the parent
+    for number in stop_signals():  # a scheduler signals every process; leave it to the parent
         signal.signal(number, lambda *_: None)
     parent = _Parent(descriptor)
     try:

@@ -24,6 +24,7 @@ from typing import Any
 from halo_forge._util.processes.child import Child
 from halo_forge._util.processes.closing import Closeable, on_failure
 from halo_forge._util.processes.remote import ParentConnection, start_connected, to_picklable_error
+from halo_forge._util.processes.signals import stop_signals
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
@@ -211,7 +212,7 @@ class _CallerConnection(ParentConnection):
 def _serve(descriptor: int, task: str) -> None:
     call = resolve_name(task)
     caller = _CallerConnection(descriptor)
-    for signal_number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
+    for signal_number in stop_signals():  # a scheduler sends them to every process of a job
         signal.signal(signal_number, lambda *_: caller.stop())
     threading.Thread(target=caller.receive_all, daemon=True).start()
 

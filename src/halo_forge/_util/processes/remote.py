@@ -26,6 +26,7 @@ from weakref import WeakValueDictionary
 
 from halo_forge import errors
 from halo_forge._util.processes.child import Child, after_fork, python_module
+from halo_forge._util.processes.signals import stop_signals
 from halo_forge._util.processes.threads import start_daemon
 from halo_forge.errors import HaloForgeError, HostLost, JudgeError, first_line, os_errors, stop_if_cancelled
 
@@ -250,7 +251,7 @@ def to_picklable_error(error: BaseException) -> HaloForgeError:
 
 def _serve(descriptor: int, factory: str) -> None:
     parent = _Parent(descriptor)
-    for signal_number in (signal.SIGINT, signal.SIGTERM):  # a scheduler signals every process; leave it to the parent
+    for signal_number in stop_signals():  # a scheduler signals every process; leave it to the parent
         signal.signal(signal_number, lambda *_: None)
     threads = ThreadPoolExecutor(_MAX_THREADS)
     last_calls = WeakValueDictionary[int, Future[None]]()  # the latest call for each value of `in_order_with`
