@@ -20,7 +20,7 @@ from halo_forge.solvers.prompts import chat_messages
 from support.patience import LONG_S
 from support.runs.running import read_lines, run, write_lines
 from support.servers.installed_servers import SERVERS, Installed
-from support.servers.real_servers import AUTHORIZED, KEY
+from support.servers.real_servers import AUTHORIZED
 from support.servers.served_models import Weights, write_models
 
 INSTALLATIONS = os.environ.get("SERVERS_DIRECTORY")
@@ -60,12 +60,11 @@ def serve(
 @pytest.fixture(autouse=True)
 def question(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("OPENAI_API_KEY", KEY)
     write_lines("p.jsonl", [QUESTION])
 
 
 def measure(server: Installed, **settings: Any) -> Result:
-    result, _ = run(**{"model": server.url + server.fragment, "samples": 1} | settings)
+    result, _ = run(**{"model": server.url + server.fragment, "samples": 1, "header": AUTHORIZED} | settings)
     assert (result.unscored, result.missing) == (0, 0)
     return result
 

@@ -35,7 +35,7 @@ pytestmark = [
 @pytest.fixture
 def halo(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CommandLine]:
     monkeypatch.setenv("HALO_FORGE_CONTAINER", ENGINE)
-    monkeypatch.setenv("OPENAI_API_KEY", LLAMA_KEY)
+    monkeypatch.setenv("LLAMA_KEY", LLAMA_KEY)
     (tmp_path / "my work").mkdir()
     before = containers()
     yield CommandLine(tmp_path / "my work")
@@ -64,6 +64,7 @@ def test_every_verifier_works(halo: CommandLine) -> None:
 def test_a_run_on_a_local_server_resumes(halo: CommandLine, llama_server: str, stop: signal.Signals) -> None:
     halo.write("p.jsonl", {"prompt": "Write a C++ program that prints 1."})
     command = (*RUN, "--model", llama_server, "--verifier", "gcc", "--samples", "20", "--max-tokens", "48")
+    command += ("--header", "Authorization=Bearer $LLAMA_KEY")
     samples, before = halo.directory / "r.samples.jsonl", containers()
     with halo.start(*command, "--concurrency", "1") as process:
         wait_until(lambda: process.poll() is not None or (samples.exists() and samples.stat().st_size))
@@ -85,7 +86,9 @@ def test_a_key_arrives_and_paths_are_shown_as_typed(halo: CommandLine) -> None:
     output = halo.directory.parent / "new" / "r.json"
     with serving(Limited(), key="k3y") as server:
         options = ("--model", server.url, "--prompts", str(problems), "--output", str(output), "--samples", "1")
-        done = halo("benchmark", "run", *options, "--json", env={"OPENAI_API_KEY": "k3y"})
+        done = halo(
+            "benchmark", "run", *options, "--json", env={"OPENAI_API_KEY": "k3y", "OPENAI_BASE_URL": server.url}
+        )
     assert done.status == 0, done.err
     assert json.loads(done.out)["passed"] == 1
     assert str(output) in done.err

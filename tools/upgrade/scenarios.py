@@ -47,6 +47,7 @@ class Version:
         """The exit status of a command."""
         command = [f"{self.environment}/bin/halo-forge", "benchmark", *words]
         variables = os.environ | {"OPENAI_API_KEY": services.KEY}
+        variables["OPENAI_BASE_URL"] = next((word for word in words if word.startswith("http://")), "")  # for the key
         try:
             done = subprocess.run(
                 command, cwd=self.folder, env=variables, capture_output=True, timeout=_HANG_S, check=False

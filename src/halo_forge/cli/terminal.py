@@ -6,6 +6,7 @@ import contextlib
 import functools
 import io
 import os
+import re
 import signal
 import sys
 import threading
@@ -16,9 +17,11 @@ from types import FrameType
 from rich.console import Console
 from rich.text import Text
 
+from halo_forge._util.processes.signals import ignore_further_hangups
+from halo_forge._util.secrets import without_url_secrets
 from halo_forge.cli import STOPPED
 from halo_forge.host import program, shell_join
-from halo_forge.models.remote.connecting.credentials import without_secret
+from halo_forge.models.remote.connecting.credentials import without_field_secret, without_secret
 from halo_forge.report.content.plan_text import full_text, to_json
 from halo_forge.report.terminal.console import TextConsole, next_step, wrapped
 from halo_forge.report.terminal.progress import Display
@@ -87,7 +90,8 @@ def print_plan(plan: DryRun, *, as_json: bool) -> int:
 
 
 _SHORT_NAMES = {"--samples": "-n", "--output": "-o"}
-_BEFORE_HEADER = ("--header=", "header=", "--teacher-option=header=")
+# An option that may have a secret, in the same word as its value, or as a key of --teacher-option.
+_ATTACHED_OPTION = re.compile(r"(?:--teacher-option=|--)?(header|request[-_]field)=")
 _NOT_REPEATED = ("--fresh", "--rejudge")  # omitted from suggested commands: they would discard progress
 
 
@@ -110,10 +114,12 @@ def as_suite_command() -> str:
 
 
 def _without_secrets(command: list[str]) -> Iterator[str]:
-    """The arguments of a command, without the values that were typed for headers."""
+    """The arguments of a command, without the secrets that were typed in headers, request fields and URLs."""
     for previous, argument in pairwise(command):
-        start = next((start for start in _BEFORE_HEADER if argument.startswith(start)), "")
-        yield start + without_secret(argument.removeprefix(start)) if start or previous == "--header" else argument
+        attached = _ATTACHED_OPTION.match(argument)
+        start, option = (attached[0], f"--{attached[1].replace('_', '-')}") if attached else ("", previous)
+        hide = {"--header": without_secret, "--request-field": without_field_secret}.get(option, without_url_secrets)
+        yield start + hide(argument.removeprefix(start))
 
 
 def _without_option(arguments: list[str], option: str) -> list[str]:
@@ -136,7 +142,7 @@ _SHOW_CURSOR = b"\x1b[?25h\n"  # the progress display hid it
 
 @contextlib.contextmanager
 def stoppable() -> Iterator[threading.Event]:
-    """Yield an event that Ctrl-C or SIGTERM sets. A second signal ends the process at once."""
+    """Yield an event that Ctrl-C, SIGTERM or a closed terminal sets. A second signal ends the process at once."""
     cancel = threading.Event()
 
     def stop(_number: int, _frame: FrameType | None) -> None:
@@ -145,6 +151,7 @@ def stoppable() -> Iterator[threading.Event]:
                 os.write(_STDERR, _SHOW_CURSOR)
             os._exit(STOPPED)
         cancel.set()
+        ignore_further_hangups()
 
     previous_handlers = {number: signal.signal(number, stop) for number in _SIGNALS}
     try:

@@ -112,7 +112,7 @@ OF_SERVICES = {
     for service in SERVICES.values()
     for name in (*service.key_variables, service.root_variable)
 } | {
-    "OPENAI_API_KEY": _passed("The API key for `openai:NAME`, and for [a server's URL](servers.md#keys)."),
+    "OPENAI_API_KEY": _passed("The API key for `openai:NAME`, and [for `OPENAI_BASE_URL`](servers.md#keys)."),
     "OPENAI_BASE_URL": _passed("The address for `openai:NAME`, and for `--engine openai --model NAME`."),
 }
 OF_THE_SYSTEM = {

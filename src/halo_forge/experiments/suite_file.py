@@ -18,6 +18,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from halo_forge._util.readers.files import read_toml, stem
 from halo_forge._util.readers.loader_names import without_function
+from halo_forge._util.secrets import without_url_secrets
 from halo_forge.errors import MISSING_PROMPTS, UserError, did_you_mean, quote, quote_path
 from halo_forge.experiments.model_patterns import matching_models
 from halo_forge.host import local_path
@@ -262,7 +263,7 @@ def suite_of(models: Sequence[str], prompts: Sequence[str], settings: Mapping[st
         has_service = service_of(short_name, engine, os.environ) is not None and not short_name.endswith(":")
         name = short_name if has_service else _name_of(entry, "model", engine)
         if name not in suite.models or not (has_service or suite.models[name] == entry):
-            with within(f"--model {_URL_SECRETS.sub('', model)}"):
+            with within(f"--model {without_url_secrets(_URL_SECRETS.sub('', model))}"):
                 _add_entry(suite.models, name, entry, advice)
     return _with_free_local_models(suite)
 

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Literal, Self
 
+from halo_forge._util.secrets import without_field_secrets, without_url_secrets
 from halo_forge.legacy import runs as legacy
 from halo_forge.store.sections import KEEPS_KEY, Section
 from halo_forge.types import JSONObject, PromptStyle
@@ -20,6 +21,19 @@ VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 
 LimitOrigin = Literal["default", "former_default", "chosen"]
 """Today's default, another default that a resumed run keeps, or the choice of an option, a protocol or the set."""
+
+
+def without_secrets(run: JSONObject) -> JSONObject:
+    """The JSON of a `RunRecord` with placeholders for its secrets, whether it is new or an earlier release's."""
+    run = dict(run)
+    if isinstance(sampling := run.get("sampling"), dict) and "request_fields" in sampling:
+        run["sampling"] = sampling | {"request_fields": without_field_secrets(sampling["request_fields"])}
+    if isinstance(model := run.get("model"), dict):
+        urls = {key: text for key in ("name", "source") if isinstance(text := model.get(key), str)}
+        run["model"] = model | {key: without_url_secrets(text) for key, text in urls.items()}
+    if isinstance(options := run.get("options"), list):
+        run["options"] = [without_url_secrets(word) if str(word).startswith("--model=") else word for word in options]
+    return run
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -280,6 +294,10 @@ class RunRecord(Section):
     official_report: str | None = None  # see `halo_forge.results.swe_bench`
 
     _upgraded = staticmethod(legacy.upgraded_run)
+
+    @classmethod
+    def of(cls, data: object) -> Self:
+        return super().of(without_secrets(data) if isinstance(data, dict) else data)
 
     @classmethod
     def of_result(cls, document: object) -> Self:

@@ -14,6 +14,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, get_args
 
+from halo_forge._util.secrets import without_field_secrets, without_url_secrets
 from halo_forge.errors import ModelError, UserError, did_you_mean
 from halo_forge.models.base import ReasoningEffort
 from halo_forge.models.controls import CONTROLS
@@ -163,4 +164,10 @@ class Teacher:
             for name, value in self.settings.given().items()
             if name in _KEYS and name not in _NOT_IN_IDENTITY
         }
-        return {"model": as_url(self.model, self.settings.engine, os.environ), **own}
+        return without_teachers_secrets({"model": as_url(self.model, self.settings.engine, os.environ), **own})
+
+
+def without_teachers_secrets(identity: JSONObject) -> JSONObject:
+    """`Teacher.identity` with placeholders for its secrets, whether it is new or an earlier release's."""
+    hiders = {"model": without_url_secrets, "request_field": without_field_secrets}
+    return identity | {name: hide(identity[name]) for name, hide in hiders.items() if name in identity}

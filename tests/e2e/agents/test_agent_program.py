@@ -154,7 +154,8 @@ def test_a_program_finds_no_network_no_key_no_tests_and_no_other_bridge(
         folder.chmod(folder.stat().st_mode | 0o011)
     with serving(rule_of({"a": turns, "b": turns}), key=KEY) as server:
         options = ("-m", server.url, "--agent-program", "coder.toml", "--sandbox", sandbox)
-        answer = halo(*RUN, *options, env={"OPENAI_API_KEY": KEY, "TMPDIR": str(long_path)})
+        env = {"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": server.url, "TMPDIR": str(long_path)}
+        answer = halo(*RUN, *options, env=env)
     assert answer.status == 0, answer.err
     for sample in samples(halo).values():
         _, _, reached, searched, _ = outputs(sample)

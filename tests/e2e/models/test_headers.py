@@ -44,14 +44,15 @@ def test_the_models_of_a_decision_have_their_own_keys_and_headers(halo: CommandL
         decide = ("benchmark", "decide", "-m", first.url, "-m", second.url, "-p", "p.jsonl", "--greedy")
         assert "different servers" in halo(*decide, "--header", "X-Team=red").complaint
         headers = ("--header", "1:X-Team=red", "--header", f"2:Authorization=Bearer {TYPED}")
-        answer = halo(*decide, *headers, env={"OPENAI_API_KEY": EXPORTED})
+        answer = halo(*decide, *headers, env={"OPENAI_API_KEY": EXPORTED, "OPENAI_BASE_URL": first.url})
     assert answer.status == 0, answer.err
     assert [{one.headers.get("x-team") for one in server.asked} for server in (first, second)] == [{"red"}, {None}]
     assert not any(TYPED in file.read_text() for file in halo.directory.rglob("*") if file.is_file())
 
 
-def test_a_training_does_not_store_its_teachers_header() -> None:
-    teacher = Teacher.of("http://localhost/v1", RunSettings(), parse_teacher_options([f"header=X-Team={TYPED}"]))
+def test_a_training_does_not_store_its_teachers_secrets() -> None:
+    options = parse_teacher_options([f"header=X-Team={TYPED}", f"request_field=api_key={TYPED}"])
+    teacher = Teacher.of(f"http://localhost/gateway-{TYPED}/v1", RunSettings(), options)
     assert teacher.settings.header == {"X-Team": TYPED}
     assert TYPED not in str(teacher.identity())
 

@@ -51,7 +51,8 @@ def holding(directory: Path, words: str) -> list[Path]:
 
 @pytest.mark.quick
 def test_a_run_and_where_the_key_is_not(halo: CommandLine, server: Server) -> None:
-    environment = {"OPENAI_API_KEY": KEY, "XDG_CACHE_HOME": str(halo.directory / "cache")}
+    environment = {"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": server.url}
+    environment["XDG_CACHE_HOME"] = str(halo.directory / "cache")
     answered = halo("benchmark", "run", "--model", server.url, *SETTINGS, "--results-jsonl", env=environment)
     assert answered.status == 0, answered.err
     result = halo.json("results/x.json")
@@ -77,10 +78,10 @@ def test_the_server_of_the_environment(halo: CommandLine, server: Server) -> Non
 @pytest.mark.parametrize("key", [None, "sk-another", KEY + "x"])
 @pytest.mark.nightly(after=1)
 def test_a_wrong_key(halo: CommandLine, server: Server, key: str | None) -> None:
-    environment = {} if key is None else {"OPENAI_API_KEY": key}
+    environment = {"OPENAI_API_KEY": KEY} if key is None else {"OPENAI_API_KEY": key, "OPENAI_BASE_URL": server.url}
     answered = halo("benchmark", "run", "--model", server.url, *SETTINGS, env=environment)
     assert answered.status == 2
-    assert "OPENAI_API_KEY" in answered.complaint
+    assert ("--header 'Authorization=Bearer" if key is None else "OPENAI_API_KEY") in answered.complaint
     assert key is None or key not in answered.err
     assert not (halo.directory / "results").exists()
 
@@ -88,7 +89,7 @@ def test_a_wrong_key(halo: CommandLine, server: Server, key: str | None) -> None
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (("--model", "http://me:secret@host/v1"), "OPENAI_API_KEY"),
+        (("--model", "http://me:secret@host/v1"), "--header"),
         (("--model", "tiny", "--engine", "openai"), "OPENAI_BASE_URL"),
         (("--model", "http://127.0.0.1:9/v1"), "start the server"),
         (("--model", "http://127.0.0.1:9/v1", "--engine", "llamacpp"), "leave --engine out to get openai"),
@@ -113,7 +114,7 @@ def test_what_was_generated_before_a_refusal_is_kept(halo: CommandLine) -> None:
 
     command = ("benchmark", "run", *SETTINGS, "--concurrency", "1", "--model")
     with serving(act) as server:
-        answered = halo(*command, server.url, env={"OPENAI_API_KEY": KEY})
+        answered = halo(*command, server.url, env={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": server.url})
         assert answered.status == 2
         assert "[key] was revoked" in answered.complaint
         assert holding(halo.directory, KEY) == []
@@ -145,8 +146,8 @@ def test_a_server_that_is_gone_for_good(halo: CommandLine) -> None:
 
 def test_what_a_service_refuses_is_left_out_unless_it_was_typed(halo: CommandLine) -> None:
     command = ("benchmark", "run", *SETTINGS, "--model")
-    key = {"OPENAI_API_KEY": services.KEY}
     with services.running(services.SERVICES["gpt-5"]) as server:
+        key = {"OPENAI_API_KEY": services.KEY, "OPENAI_BASE_URL": server.url}
         typed = halo(*command, server.url, "--top-p", "0.9", env=key)
         assert typed.status == 2
         assert typed.complaint.endswith("leave out --top-p")

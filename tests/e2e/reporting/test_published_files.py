@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import base64
 import json
 import re
 import sys
-import zlib
 from pathlib import Path
 
 import pytest
@@ -16,6 +14,7 @@ from e2e.training.test_full import QUICK, TRAINABLE, begun
 from support.episodes.agents import FIX, project, scripted
 from support.judge.environments import add_pytest, make_environment
 from support.problems.instances import FIXED, SOURCE, Shapes, prediction
+from support.results.reporting import text_of
 from support.servers.serving import serving
 
 pytestmark = pytest.mark.extended
@@ -37,14 +36,6 @@ def home(halo: CommandLine, monkeypatch: pytest.MonkeyPatch) -> Path:
     failing = f"raise OSError('{home}/x and {sys.prefix}/lib')"
     halo.write(f"{NAME}/a.jsonl", {"problem_id": "one", "text": "print(1)"}, {"problem_id": "two", "text": failing})
     return home
-
-
-def text_of(file: Path) -> str:
-    """A file's text, and for a report that of its packed samples too."""
-    text = file.read_text()
-    blocks = re.search(r'id="blocks">(.*?)</script>', text, re.DOTALL)
-    packed = blocks[1].split() if blocks else ()
-    return text + "".join(zlib.decompress(base64.b64decode(block)).decode() for block in packed)
 
 
 def assert_public(folder: Path, *expected: str) -> None:

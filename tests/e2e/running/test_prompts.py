@@ -40,7 +40,7 @@ def run(halo: CommandLine, model: object, *more: str, output: str = "r.json") ->
     options = ("--prompts", "set.jsonl", "--greedy", "--max-tokens", "8", "--no-hardware-metrics", "--output", output)
     is_server = str(model).startswith("http")
     engine = () if is_server else ("--engine", "llamacpp")
-    key = {"OPENAI_API_KEY": LLAMA_KEY} if is_server else None
+    key = {"OPENAI_API_KEY": LLAMA_KEY, "OPENAI_BASE_URL": str(model)} if is_server else None
     return halo("benchmark", "run", "--model", str(model), *engine, *options, *more, env=key)
 
 

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
+import re
 import subprocess
 import sys
+import zlib
 from html.parser import HTMLParser
 from pathlib import Path
 
@@ -97,3 +100,11 @@ def halo_forge(folder: Path, *words: str) -> str:
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     return done.stderr
+
+
+def text_of(file: Path) -> str:
+    """A file's text, and for a report that of its packed samples too."""
+    text = file.read_text(errors="replace")
+    blocks = re.search(r'id="blocks">(.*?)</script>', text, re.DOTALL)
+    packed = blocks[1].split() if blocks else ()
+    return text + "".join(zlib.decompress(base64.b64decode(block)).decode() for block in packed)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import closing
 from pathlib import Path
 
@@ -21,7 +22,7 @@ OPENAI, ANTHROPIC = "https://api.openai.com/v1#m", "https://api.anthropic.com/v1
 
 
 def checked(*models: str, **headers: str) -> list[str]:
-    return check_keys(Recipient(parse_address(model, {}), headers) for model in models)
+    return check_keys(Recipient(parse_address(model, os.environ), headers) for model in models)
 
 
 @pytest.mark.parametrize(
@@ -86,21 +87,28 @@ def test_a_local_model_is_suggested_before_a_paid_one(monkeypatch: pytest.Monkey
             checked("mistral:7b")
 
 
-def test_only_a_url_falls_back_to_openais_key() -> None:
+def test_a_key_goes_only_to_its_service_or_to_the_address_in_its_variable() -> None:
     one, both = {"OPENAI_API_KEY": "o"}, {"OPENAI_API_KEY": "o", "ANTHROPIC_API_KEY": "a"}
-    assert [parse_address(ANTHROPIC, {}).key(keys) for keys in (one, both)] == ["o", "a"]
-    assert parse_address("https://api.anthropic.com.example.com/v1", {}).key(both) == "o"
+    assert [parse_address(ANTHROPIC, {}).key(keys) for keys in (one, both)] == [None, "a"]
+    named = both | {"OPENAI_BASE_URL": "http://box/team/v1/"}
+    for url in ("https://api.anthropic.com.example.com/v1", "http://api.openai.com/v1", "http://box/other/v1"):
+        assert parse_address(url, named).key(named) is None
+    for url in (OPENAI, "https://eu.api.openai.com/v1", "http://box/team/v1/responses#m"):
+        assert parse_address(url, named).key(named) == "o"
     assert [name for name in SERVICES if parse_address(f"{name}:m", {}).key(one)] == ["openai"]
 
 
 def test_one_key_for_two_providers_is_refused_and_for_other_servers_announced(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OPENAI_API_KEY", "o")
+    monkeypatch.setenv("OPENAI_BASE_URL", ANTHROPIC)
     with pytest.raises(ModelError, match="OPENAI_API_KEY would go to OpenAI and Anthropic"):
         checked(OPENAI, ANTHROPIC)
+    monkeypatch.setenv("OPENAI_BASE_URL", "http://box/v1")
     (warning,) = checked(OPENAI, "http://box/v1")
     assert "OPENAI_API_KEY goes to several servers: api.openai.com, box" in warning
 
     monkeypatch.setenv("ANTHROPIC_API_KEY", "a")
+    monkeypatch.delenv("OPENAI_BASE_URL")
     assert checked(OPENAI, ANTHROPIC, "openai:other", "ollama:m") == []
     with pytest.raises(ModelError, match="--header would go"):
         checked(OPENAI, ANTHROPIC, Authorization="Bearer x")

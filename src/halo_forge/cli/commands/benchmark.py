@@ -39,7 +39,7 @@ Examples:
       --prompts swe-bench-verified --limit 10
 
 The services of SERVICE:NAME are {", ".join(SERVICES)}. Each gets only its own key, such as ANTHROPIC_API_KEY. Any
-other server with OpenAI's interface is URL or URL#NAME, and gets OPENAI_API_KEY.
+other server with OpenAI's interface is URL or URL#NAME, and takes its key from --header.
 
 Run the same command again to resume a run that was stopped. Samples that exist are not generated again. While it
 runs, benchmark report RESULT shows how far it is.

@@ -24,6 +24,7 @@ from functools import partial
 from itertools import chain
 from pathlib import PurePath
 
+from halo_forge._util.secrets import secrets_in
 from halo_forge.answers.opened_thinking import Opening
 from halo_forge.errors import EngineError
 from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
@@ -91,7 +92,7 @@ class OpenAIEngine:
             spending: that of the run, if it has other servers.
             known_as: the user's name for the model in results. Replies may have that name too.
         """
-        credentials = Credentials.of(key, headers or {}, os.environ)
+        credentials = Credentials.of(key, headers or {}, os.environ).also_masking(secrets_in(settings.request_fields))
         style = style_of(settings, PromptStyle.CHAT)
         answer_tokens = settings.max_total_tokens if longest_answer is None else longest_answer
         if retry is None:

@@ -19,6 +19,7 @@ from halo_forge.store.files import store_errors
 from halo_forge.store.identity import stored_record
 from halo_forge.store.sections import Section
 from halo_forge.training.raft.plan import Procedure, RunPaths
+from halo_forge.training.teacher import without_teachers_secrets
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
@@ -92,6 +93,8 @@ def read_plan(paths: RunPaths) -> PlanRecord | None:
     except ValueError:
         raise StoreError(f"{paths.plan} is damaged; choose another --output") from None
 
+    if stored.get("teacher"):
+        stored["teacher"] = without_teachers_secrets(stored["teacher"])
     return PlanRecord.of(upgraded_plan(stored, _kept_limit(paths), _parse_settings))
 
 

@@ -51,7 +51,7 @@ def test_a_password_in_a_url_is_refused_and_not_shown(given: str, where: str) ->
     with pytest.raises(ModelError) as caught:
         parse_address(given if where == "--model" else "m", {"OPENAI_BASE_URL": given})
     assert where in str(caught.value)
-    assert "OPENAI_API_KEY" in str(caught.value)
+    assert "--header" in str(caught.value)
     assert "hunter2" not in str(caught.value)
 
 
@@ -65,14 +65,14 @@ def test_what_is_no_url() -> None:
 
 
 def test_a_key() -> None:
-    assert parse_address("http://localhost", {}).key({}) is None
-    assert parse_address("http://localhost", {}).key({"OPENAI_API_KEY": "  "}) is None
-    assert parse_address("http://localhost", {}).key({"OPENAI_API_KEY": "sk-abc\n"}) == "sk-abc"
+    assert parse_address("openai:m", {}).key({}) is None
+    assert parse_address("openai:m", {}).key({"OPENAI_API_KEY": "  "}) is None
+    assert parse_address("openai:m", {}).key({"OPENAI_API_KEY": "sk-abc\n"}) == "sk-abc"
 
 
 @pytest.mark.parametrize("key", ["sk-hunter2\nsk-b", "sk-hunter2 b", "sk-hunter2é", "sk-hunter2\x00"])
 def test_a_key_that_cannot_be_sent_is_not_shown(key: str) -> None:
     with pytest.raises(ModelError) as caught:
-        parse_address("http://localhost", {}).key({"OPENAI_API_KEY": key})
+        parse_address("openai:m", {}).key({"OPENAI_API_KEY": key})
     assert "OPENAI_API_KEY" in str(caught.value)
     assert "hunter2" not in str(caught.value)

@@ -10,10 +10,12 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from urllib.parse import urlsplit
 
 from halo_forge._util.readers.files import Source, open_file, read_text
+from halo_forge._util.secrets import PLACEHOLDER, secrets_in, without_url_secrets
 from halo_forge.errors import ModelError
 from halo_forge.host import local_path
 from halo_forge.models.base import is_url
@@ -22,19 +24,28 @@ from halo_forge.models.remote.services import NO_RULES, SERVICES, Rules, Service
 
 BASE_URL, API_KEY = "OPENAI_BASE_URL", "OPENAI_API_KEY"
 EXAMPLE = "http://localhost:8000/v1"
+_KEY_HEADER = "--header 'Authorization=Bearer $MY_KEY'"
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
 _SELECTABLE_APIS = (Api.CHAT, Api.RESPONSES, Api.MESSAGES)
 
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """A model at a server. Contains no secret."""
+    """A model at a server. Only `revealed` gives the secrets in its URL, for which `base` has placeholders."""
 
     base: str  # the URL that paths such as ``/chat/completions`` are appended to; without a trailing slash
     model: str | None  # the server's name for the model; `None` means the server's only model
     is_local: bool  # whether the server runs on this machine, so that no proxy is used
     api: Api | None = None  # the API that the user selected
     service: Service | None = field(default=None, compare=False)  # if the user wrote ``SERVICE:NAME``
+    is_base_url: bool = field(default=False, compare=False)  # whether `BASE_URL` has the same address
+    secrets: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)  # each with its placeholder
+
+    def revealed(self, url: str) -> str:
+        """A URL that was made from `base`, as the server has to get it."""
+        for secret, placeholder in self.secrets.items():
+            url = url.replace(placeholder, secret)
+        return url
 
     @property
     def server(self) -> str:
@@ -64,10 +75,22 @@ class Address:
 
     @property
     def key_variables(self) -> tuple[str, ...]:
-        """The variables that may have its key, in the order of preference."""
+        """The variables that may have its key, in the order of preference.
+
+        A service's key goes only to that service, or to the address in the service's own variable.
+        """
         if self.service is not None:
             return self.service.key_variables
-        return (API_KEY,) if self.provider is None else (*self.provider.key_variables, API_KEY)
+        own = self.provider.key_variables if self.provider and self.base.startswith("https://") else ()
+        return tuple(dict.fromkeys((*own, API_KEY))) if self.is_base_url else own
+
+    @property
+    def key_advice(self) -> str:
+        """How to give the server a key, or another one."""
+        if not self.key_variables:
+            return f"give it a key with {_KEY_HEADER}"
+        variable = self.key_variable(os.environ) or self.key_variables[0]
+        return f"set {variable} to a valid key for it, or give one with --header"
 
     def key_variable(self, environment: Mapping[str, str]) -> str | None:
         return next((name for name in self.key_variables if environment.get(name, "").strip()), None)
@@ -95,9 +118,9 @@ def service_of(model: str, engine: object, environment: Mapping[str, str]) -> Se
 
 
 def as_url(model: str, engine: object, environment: Mapping[str, str]) -> str:
-    """``SERVICE:NAME`` as the URL that it stands for, and any other model as it is."""
+    """``SERVICE:NAME`` as the URL that it stands for, and any other model as it is. URLs are without secrets."""
     if service_of(model, engine, environment) is None:
-        return model
+        return without_url_secrets(model)
     address = parse_address(model, environment)
     return f"{address.base}#{address.model}" if address.model else address.base
 
@@ -110,7 +133,11 @@ def as_short_name(model: str, environment: Mapping[str, str]) -> str:
 
 def parse_address(model: str, environment: Mapping[str, str], engine: str | None = None) -> Address:
     if is_url(model):
-        return _parse_url(model, "--model")
+        address = _parse_url(model, "--model")
+        with suppress(ModelError):  # the variable is not set, or not to a URL
+            named = _parse_url(environment.get(BASE_URL, ""), BASE_URL)
+            address = replace(address, is_base_url=named.base == address.base)
+        return address
     if (service := service_of(model, engine, environment)) is not None:
         address = _parse_url(service.url(environment), service.root_variable)
         return replace(address, model=model.partition(":")[2] or None, service=service)
@@ -120,7 +147,7 @@ def parse_address(model: str, environment: Mapping[str, str], engine: str | None
         raise ModelError(f"which server has '{model}'? Set {BASE_URL}, or give it: --model {EXAMPLE}#{model}")
     if not model:
         raise ModelError(f"--model is empty; give the name of a model that {BASE_URL} has")
-    return replace(_parse_url(base, BASE_URL), model=model)
+    return replace(_parse_url(base, BASE_URL), model=model, is_base_url=True)
 
 
 def parse_addresses(model: str, environment: Mapping[str, str], engine: str | None = None) -> tuple[Address, ...]:
@@ -172,11 +199,14 @@ def _parse_url(url: str, origin: str) -> Address:
     if "api-version=" in parts.query:
         raise ModelError(f"{origin}: Azure's dated API; give https://NAME.openai.azure.com/openai/v1#DEPLOYMENT")
     if "@" in parts.netloc or parts.query:
-        raise ModelError(f"{origin}: leave user, password and query out of the URL; a key goes into {API_KEY}")
+        raise ModelError(f"{origin}: leave user, password and query out of the URL; give a key with {_KEY_HEADER}")
+    if hidden := PLACEHOLDER.search(parts.path):
+        raise ModelError(f"{origin}: {hidden[0]} stands for a secret in the URL; put that in its place")
     if not host or not is_url(url) or (not has_port and parts.netloc.endswith(":")) or " " in parts.netloc:
         raise ModelError(f"{origin}: not a valid server URL; write for example {EXAMPLE}")
     path = parts.path.rstrip("/") or "/v1"  # the default path of OpenAI-compatible servers
     api = next((api for api in _SELECTABLE_APIS if path.endswith(api.value)), None)
     if api is not None:
         path = path.removesuffix(api.value)
-    return Address(f"{parts.scheme}://{parts.netloc}{path}", parts.fragment or None, host in _LOOPBACK, api)
+    base = f"{parts.scheme}://{parts.netloc}{path}"
+    return Address(without_url_secrets(base), parts.fragment or None, host in _LOOPBACK, api, secrets=secrets_in(base))

@@ -32,7 +32,7 @@ class Connections:
     """A pool of connections to one server. Raises `UserError` for a mistake in a variable of the environment."""
 
     def __init__(self, address: Address) -> None:
-        self._base = address.base
+        self._base, self._revealed = address.base, address.revealed
         self.proxy = None if address.is_local else proxy_for(address.base)
         urls = (address.base, "" if self.proxy is None else self.proxy.url)
         self._tls = tls_context() if any(url.lower().startswith("https") for url in urls) else True
@@ -44,7 +44,7 @@ class Connections:
         method, kind = ("GET", {}) if body is None else ("POST", {"content-type": "application/json"})
         proxy = None if self.proxy is None or self.proxy.is_socks else self.proxy.url
         response = await self._session.request(
-            method, url, data=body, headers=headers | kind, proxy=proxy, allow_redirects=False
+            method, self._revealed(url), data=body, headers=headers | kind, proxy=proxy, allow_redirects=False
         )
         if proxy is not None and response.status == HTTPStatus.PROXY_AUTHENTICATION_REQUIRED:
             response.close()

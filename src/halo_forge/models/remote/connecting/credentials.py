@@ -5,10 +5,12 @@ Every value is treated as a secret: it is sent to that server, and is never show
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+from halo_forge._util.secrets import without_field_secrets
 from halo_forge.errors import ModelError, UserError
 
 _NAME = re.compile(r"([12]:)?[A-Za-z][\w.-]*", re.ASCII)  # a number selects one of the models of a decision
@@ -21,10 +23,14 @@ _FORM = "write NAME=VALUE, such as 'X-Team=$TEAM'"
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Credentials:
-    """What a server gets besides a request's body. The names in `headers` are in lower case."""
+    """What a server gets besides a request's body. The names in `headers` are in lower case.
+
+    `others` has the secrets in its URL and in the request fields, each with its placeholder.
+    """
 
     key: str | None = None
     headers: Mapping[str, str] = field(default_factory=dict)
+    others: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
     def of(cls, key: str | None, headers: Mapping[str, str], environment: Mapping[str, str]) -> Credentials:
@@ -35,11 +41,15 @@ class Credentials:
             key = token if scheme.lower() == "bearer" and values.pop("authorization") else None
         return cls(key or None, {name: value for name, value in values.items() if value})
 
+    def also_masking(self, secrets: Mapping[str, str]) -> Credentials:
+        return replace(self, others={**self.others, **secrets})
+
     def masked(self, text: str) -> str:
         """A server's text without the secrets, because some servers echo them."""
         parts = {part for value in self.headers.values() for part in (value, value.rpartition(" ")[2])}
-        for secret in sorted((part for part in parts if len(part) >= _MIN_MASKED_CHARS), key=len, reverse=True):
-            text = text.replace(secret, "[header]")
+        masks = {**self.others, **dict.fromkeys(parts, "[header]")}
+        for secret in sorted((part for part in masks if len(part) >= _MIN_MASKED_CHARS), key=len, reverse=True):
+            text = text.replace(secret, masks[secret]).replace(json.dumps(secret)[1:-1], masks[secret])
         return text if self.key is None else text.replace(self.key, "[key]")
 
     @property
@@ -68,6 +78,17 @@ def without_secret(header: str) -> str:
     name, _, value = header.partition("=")
     variable = re.sub(r"\W", "_", f"HEADER_{name.upper()}")
     return header if not value or _FROM_VARIABLE.fullmatch(value) else f"{name}=${variable}"
+
+
+def without_field_secret(assignment: str) -> str:
+    """``KEY=JSON`` of ``--request-field`` for a suggested command, with placeholders for its secrets."""
+    name, _, text = assignment.partition("=")
+    try:
+        value = json.loads(text)
+    except ValueError:  # a plain word
+        value = text
+    hidden = without_field_secrets({name: value})[name]
+    return assignment if hidden == value else f"{name}={json.dumps(hidden)}"
 
 
 def _value_of(name: str, value: str, environment: Mapping[str, str]) -> str:

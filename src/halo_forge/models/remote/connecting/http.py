@@ -134,7 +134,7 @@ class ServerClient:
         self.open_requests = 0
         self.open_streams = 0  # the number of answers that are being streamed
         self._failing_since = -math.inf  # the first failure after the server last sent anything
-        self._credentials = credentials
+        self._credentials = credentials.also_masking(address.secrets)
         self._warned_at = -math.inf
         self.is_local = address.is_local
         self.header_names: set[str] = set()  # of all responses; they show a gateway

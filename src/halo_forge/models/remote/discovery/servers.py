@@ -126,9 +126,8 @@ async def find_served_model(
             answered_as = await _send_test_request(client, name, style)
     except RequestRejected as rejected:
         if rejected.status == HTTPStatus.BAD_REQUEST and rejected.message == list_refusal:  # as for a wrong key
-            variable = address.key_variable(os.environ) or address.key_variables[0]
             what = f"the server at {address.base} refuses even the list of its models: {rejected.message}"
-            raise ModelError(f"{what}; check that {variable} has a valid key for it") from rejected
+            raise ModelError(f"{what}; {address.key_advice}") from rejected
         # A 400 or 422 that does not name the model is about another field, which real requests will adapt.
         is_wrong_name = rejected.status not in (400, 422) or name in rejected.message
         if is_wrong_name and not rejected.asks_for_responses_api:
@@ -345,7 +344,7 @@ def rejection_error(
     if options:
         advice = f"leave out {' or '.join(options)}"
     elif rejected.status in _UNAUTHORIZED_STATUSES:
-        advice = f"set {address.key_variables[0]} to a valid key for it, or give one with --header"
+        advice = address.key_advice
         advice += "" if rejected.status == _NO_VALID_KEY else "; if the key is right, check its credit and its limits"
     elif rejected.status in NOT_FOUND:
         advice = f"is {base} right, and its model '{model}'?" if model else f"is {base} right? It usually ends in /v1"
