@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 
 from halo_forge.data.from_repo.history import History
+from halo_forge.data.from_repo.secrets import dummies_note, find_secrets, with_dummies
 from halo_forge.errors import UserError, convert_errors, first_few, quote_path
 from halo_forge.problems.projects.tree import LEFT_OUT, parent_directories, read_files
 from halo_forge.sandbox.environment import MEBIBYTE
@@ -19,6 +20,7 @@ from halo_forge.verifiers.tools.interpreter import Interpreter
 
 MAX_FILE_MB = 16
 _MAX_PATHS_IN_NOTE = 3
+_SECRET_REASON = "may be secret"
 _MARKER_FILES = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG", MANIFEST)  # mark directories that are not project code
 _SOURCE_COPY_DIRECTORY = re.compile(
     r"(?:^|/)(?:build/(?:lib|bdist|temp)(?:[.-][^/]*)?|\.tox|\.nox|\.eggs|htmlcov|\.ipynb_checkpoints)$"
@@ -31,6 +33,7 @@ _SECRET = re.compile(r"\.env(?!\.(?:example|sample|template)$)(?:rc|\..*)?|\.(?:
 _MAY_BE_SECRET = re.compile(  # server.pem, id_rsa, secrets.yml; left out unless git tracks it
     r"(?i).*\.(?:env|pem|key|p12|pfx|jks|kdbx|tfvars|tfstate)|id_(?:rsa|dsa|ecdsa|ed25519).*"
     r"|\.?(?:secrets?|credentials?|service.account|local_settings|settings_local)(?:\W.*)?"
+    r"|(?:tokens?|kaggle|api.?keys?|client.secret.*)\.(?:json|txt|pickle)"
 )
 _GENERATED_SUFFIXES = frozenset({".py", ".pyi", ".so", ".mo"})
 PYTEST_CONFIG_FILES = ("pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini", ".pytest.ini", "pytest.toml")
@@ -54,10 +57,24 @@ def read_repository(root: Path, history: History) -> tuple[Tree, list[str]]:
     with convert_errors(ValueError, to=UserError):
         tree = read_files(root, chosen_paths(), advice="name the directory of one project")
 
+    secrets = {path: find_secrets(path, content) for path, content in tree.files.items()}
+    # Such a file is probably a store of credentials, of which not all may have been found.
+    stores = [path for path in secrets if secrets[path] and not (path.endswith(".py") or _is_public(path, history))]
+    if stores:
+        withheld.setdefault(_SECRET_REASON, []).extend(stores)
+    tree, with_secrets = _without_secrets(tree, set().union(*secrets.values()), stores)
+
     notes = [f"files that {why} are not in the set: {_listed(paths)}" for why, paths in withheld.items()]
     if history.tracked and (untracked := sorted(tree.files.keys() - history.tracked)):
         notes.insert(0, f"files that git does not track are in the set: {_listed(untracked)}")
-    return tree, notes
+    return tree, [*notes, dummies_note(with_secrets)] if with_secrets else notes
+
+
+def _without_secrets(tree: Tree, secrets: set[bytes], left_out: list[str]) -> tuple[Tree, list[str]]:
+    """The tree with dummies, and the paths that have any. A test that compares a key gets the same dummy."""
+    files = {path: with_dummies(content, secrets) for path, content in tree.files.items() if path not in left_out}
+    changed = [path for path, content in files.items() if content != tree.files[path]]
+    return Tree(files, tree.executable.difference(left_out)), changed
 
 
 def _listed(paths: list[str]) -> str:
@@ -120,12 +137,15 @@ class _FileWalker:
         return (is_in_package and entry.suffix in _GENERATED_SUFFIXES) or entry.name == "_version.py"
 
 
+def _is_public(path: str, history: History) -> bool:
+    return path in history.tracked or (is_test(path) and not history.tracked)  # tests may have dummy keys
+
+
 def _why_withheld(root: Path, path: str, history: History) -> str | None:
     real = Path(os.path.realpath(root / path))
     names = (PurePosixPath(path).name, real.name)
-    is_public = path in history.tracked or (is_test(path) and not history.tracked)  # tests may have dummy keys
-    if any(is_secret(name) or (_MAY_BE_SECRET.fullmatch(name) and not is_public) for name in names):
-        return "may be secret"
+    if any(is_secret(name) or (_MAY_BE_SECRET.fullmatch(name) and not _is_public(path, history)) for name in names):
+        return _SECRET_REASON
     if not is_safe_relative_path(path) or not real.is_relative_to(root) or not real.is_file():
         return "are no plain files of the repository"
     return f"have more than {MAX_FILE_MB} MB" if real.stat().st_size > MAX_FILE_MB * MEBIBYTE else None

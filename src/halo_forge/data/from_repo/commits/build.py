@@ -29,6 +29,7 @@ from halo_forge.data.from_repo.commits.trees import TreeReader
 from halo_forge.data.from_repo.folder import LastCheck, Manifest, SetFolder
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason
+from halo_forge.data.from_repo.secrets import dummies_note
 from halo_forge.errors import UserError, pluralise, stop_if_cancelled
 from halo_forge.host import container_host
 from halo_forge.judge.opening import open_judge
@@ -91,6 +92,8 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
         # Check that the tests run at HEAD before the output folder is touched.
         for line in _first_notes(request, runners, head.own):
             note(line)
+        if head.secrets:
+            note(f"{dummies_note(head.secrets)}; --keep-file keeps a file as it is")
         stack.enter_context(folder.undoing_on_failure(restorer(log.key)))
         changed = [*_store_dependencies(request, log.key, runners, head.own), *_store_variables(request, log.key)]
         chooser = RunnerChooser(factories, [runner for runner, _ in runners.unusable], head, listener)

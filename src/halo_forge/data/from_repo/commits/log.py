@@ -11,6 +11,7 @@ from pathlib import Path
 
 from halo_forge.data.from_repo.files import is_secret
 from halo_forge.data.from_repo.history import run_git
+from halo_forge.data.from_repo.secrets import find_secrets, with_dummies
 from halo_forge.errors import UserError, last_line, quote_path
 from halo_forge.problems.projects.tree import LEFT_OUT
 from halo_forge.types.project import is_safe_relative_path
@@ -61,6 +62,7 @@ class Log:
 
     def message(self, entry: LogEntry) -> str:
         output = git(self._root, "rev-list", "--max-count=1", "--encoding=UTF-8", "--format=%B", entry.hash)
+        output = with_dummies(output, find_secrets("message.txt", output))
         return output.decode(errors="replace").partition("\n")[2].strip()  # the first line is "commit HASH"
 
     def changed_paths(self, entries: Sequence[LogEntry]) -> dict[str, list[str]]:

@@ -34,6 +34,7 @@ from halo_forge.data.from_repo.commits.screening import CommitScreening, TaskTes
 from halo_forge.data.from_repo.commits.trees import CommitFiles, TreeReader
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason
+from halo_forge.data.from_repo.secrets import with_dummies
 from halo_forge.errors import quote
 from halo_forge.problems.projects.commits import CommitRecord, differing_paths
 from halo_forge.problems.projects.objects import Objects
@@ -134,7 +135,9 @@ class TaskMaker:
             return left_out(Reason.OTHER_TESTS, f"it changes {quote(change.tests[0].path)}")
         if self.request.spec.show_tests:
             change = change.with_inline_tests()
-        return Draft(entry, change, message, self._patch(entry, change), command_sets, runner)
+        secrets = {secret for files in (before, committed) for path in paths for secret in files.secrets.get(path, ())}
+        patch = with_dummies(self._patch(entry, change), secrets)  # git's diff has the real ones
+        return Draft(entry, change, message, patch, command_sets, runner)
 
     def screen(self, draft: Draft) -> ScreenedCommit | LeftOut:
         """Run the tests of a commit, and write its prompt."""

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from halo_forge.data.from_repo.commits.log import git, history_error, is_storable
 from halo_forge.data.from_repo.files import MAX_FILE_MB, is_secret
+from halo_forge.data.from_repo.secrets import find_secrets, with_dummies
 from halo_forge.errors import UserError, quote_path
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
 from halo_forge.sandbox.environment import MEBIBYTE
@@ -35,11 +36,13 @@ class CommitFiles:
     Attributes:
         submodules: the directories whose files come from other repositories.
         omitted: maps each tracked path that `tree` lacks to the reason, worded to follow the path in a message.
+        secrets: by path, those for which `tree` has dummies.
     """
 
     tree: Tree
     submodules: tuple[str, ...]
     omitted: dict[str, str]
+    secrets: dict[str, set[bytes]] = field(default_factory=dict, repr=False)
 
     @cached_property
     def own(self) -> Tree:
@@ -52,10 +55,11 @@ class TreeReader:
     """Reads the trees of one repository. Equal files share their memory. Paths are relative to `root`."""
 
     def __init__(self, root: Path, keep_files: Collection[str] = ()) -> None:
-        """`keep_files` has the paths of ``--keep-file``, which are read although they may be secret."""
+        """`keep_files` has the paths of ``--keep-file``, which are read as they are, although they may be secret."""
         self._root = root
         self._keep_files = keep_files
         self._blobs: dict[str, bytes] = {}
+        self._secrets: dict[tuple[str, str], set[bytes]] = {}  # by path and blob id
         self._submodules: dict[str, TreeReader] = {}
 
     def of(self, commit: str) -> CommitFiles:
@@ -85,6 +89,8 @@ class TreeReader:
         self._load(blob for _, blob in entries.values())
 
         regular = {path: self._blobs[blob] for path, (mode, blob) in entries.items() if mode != _LINK}
+        secrets = {path: found for path in regular if (found := self._secrets_in(path, entries[path][1]))}
+        regular |= {path: with_dummies(regular[path], found) for path, found in secrets.items()}
         builder = _TreeBuilder(regular, omitted)
         builder.executable.update(path for path, (mode, _) in entries.items() if mode == _EXECUTABLE)
         self._add_lfs_files(builder)
@@ -93,7 +99,12 @@ class TreeReader:
         for path, (mode, blob) in entries.items():
             if mode == _LINK:
                 _add_link(builder, path, os.fsdecode(self._blobs[blob]))
-        return CommitFiles(Tree(builder.files, frozenset(builder.executable)), tuple(submodules), omitted)
+        return CommitFiles(Tree(builder.files, frozenset(builder.executable)), tuple(submodules), omitted, secrets)
+
+    def _secrets_in(self, path: str, blob: str) -> set[bytes]:
+        if (path, blob) not in self._secrets:
+            self._secrets[path, blob] = set() if path in self._keep_files else find_secrets(path, self._blobs[blob])
+        return self._secrets[path, blob]
 
     def _load(self, blobs: Iterable[str]) -> None:
         missing = sorted(set(blobs) - self._blobs.keys())
