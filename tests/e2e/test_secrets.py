@@ -39,7 +39,7 @@ def leaks(secrets: Iterable[str], folder: Path, *answers: Answer, but: str = "")
     """The files and the outputs that have one of the `secrets`."""
     texts = {str(file): text_of(file) for file in folder.rglob("*") if file.is_file() and file.name != but}
     texts |= {f"output {number}": answer.out + answer.err for number, answer in enumerate(answers)}
-    return [f"{where}: {secret}" for secret in secrets for where, text in texts.items() if secret in text]
+    return [f"{where}: {secret}" for secret in secrets for where, text in texts.items() if secret in where + text]
 
 
 @contextmanager
@@ -110,6 +110,18 @@ def test_a_run_that_an_earlier_release_stored_with_secrets_resumes_without_them(
     assert (resumed.status, halo.json("r.json")["passed"]) == (0, 2), resumed.err
     assert sum("ok, a" in prompt_of(one.body) for one in server.asked) == 1
     assert leaks(SECRETS, halo.directory, resumed) == []
+
+
+@pytest.mark.nightly
+def test_a_decision_whose_files_an_earlier_release_named_after_a_secret_resumes(halo: CommandLine) -> None:
+    halo.write("p.jsonl", *map(problem, "acdefghijklm"))
+    with gateway() as (server, url), serving(Writer(said="No."), models=("other",)) as other:
+        command = ("benchmark", "decide", "-m", other.url, "-m", url, "-p", "p.jsonl", "--greedy")
+        command += ("--header", f"2:Authorization=Bearer {HEADER}")
+        assert halo(*command, "--model-name", other.url, "--model-name", url).status == 0  # the names of that time
+        asked = len(server.asked)
+        assert halo(*command).status == 0
+        assert len(server.asked) == asked
 
 
 GITHUB, NAMED, LOGIN, STORED, IN_MESSAGE = IN_REPOSITORY = [made_up(seed, 36) for seed in "ghijk"]

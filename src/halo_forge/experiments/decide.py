@@ -41,6 +41,7 @@ from halo_forge.experiments.contenders import SampledModel, StoredResult, earlie
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.base import is_url
 from halo_forge.models.registry import find_model
+from halo_forge.models.remote.connecting.address import Address
 from halo_forge.problems import ProblemSet
 from halo_forge.report.content.agent_text import is_agent
 from halo_forge.report.content.numbers import format_points
@@ -68,6 +69,7 @@ from halo_forge.runs.session.outputs import page_output, path_of, run_outputs, s
 from halo_forge.runs.session.publish import write_comparison_page
 from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
+from halo_forge.store import RunFiles
 from halo_forge.store.files import is_special_file
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, document_with, read_document, set_aside
@@ -273,12 +275,17 @@ def _prepare(
     has_result = any(isinstance(entry, Result) for entry in entries)
     chosen = preview_problems(spec, needs_real_ones=has_result) if dry_run else choose_problems(spec)
     problem_set = adapt_to_verifier(chosen.problems, spec.verifier, ignore)
-    names = _model_names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
 
-    def folder_for(set_name: str) -> Path:
-        return _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], set_name))
+    def folder_for(names: list[str]) -> Path:
+        def of_set(set_name: str) -> Path:
+            return _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], set_name))
 
-    folder = folder_for(name_for_files(problem_set, lambda one: (folder_for(one) / f"{name}.json" for name in names)))
+        return of_set(name_for_files(problem_set, lambda one: (of_set(one) / f"{name}.json" for name in names)))
+
+    names, as_typed = _model_names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
+    if any(os.path.exists(RunFiles.of(folder_for(as_typed) / f"{name}.json").run) for name in as_typed):
+        names = as_typed  # a stored decision keeps its files
+    folder = folder_for(names)
     seed = 0 if settings.seed is None else settings.seed
     problems = _usable_problems(problem_set)
     outputs = [folder / f"{name}.json" for name in names]
@@ -370,8 +377,8 @@ def _stored_result(model: Any) -> Result | None:
 
 def _model_names(
     entries: Sequence[_Entry], user_names: Sequence[str], listener: Listener, cancel: threading.Event, *, dry_run: bool
-) -> list[str]:
-    """Distinct names for the two models that are safe as file names, based on `user_names` if given."""
+) -> tuple[list[str], list[str]]:
+    """The file names of the two models, based on `user_names` if given: without their URLs' secrets, and with them."""
 
     def name_of(entry: _Entry) -> str:
         if isinstance(entry, Result):
@@ -388,7 +395,14 @@ def _model_names(
         # A run identifies a server's model only by name. Without the address in the file name, a later decision
         # between other servers would reuse these samples.
         names = [name + _server_suffix(entry) for name, entry in zip(names, entries, strict=True)]
-    first, second = (_shortened(safe_name(name), _MAX_STEM_BYTES) for name in user_names or names)
+
+    addresses = map(_address, entries)
+    as_typed = [name if one is None else one.revealed(name) for name, one in zip(names, addresses, strict=True)]
+    return _distinct_stems(user_names or names), _distinct_stems(user_names or as_typed)
+
+
+def _distinct_stems(names: Sequence[str]) -> list[str]:
+    first, second = (_shortened(safe_name(name), _MAX_STEM_BYTES) for name in names)
     is_reserved = any(f"{name}.json" == DECISION_FILE or name.endswith(".run") for name in (first, second))
     return [f"{first}-a", f"{second}-b"] if first == second or is_reserved else [first, second]
 
@@ -401,10 +415,13 @@ def _shortened(name: str, max_bytes: int) -> str:
 
 def _server_suffix(entry: _Entry) -> str:
     """A name suffix ``-HOST:PORT/PATH`` that identifies a model's server; empty if the model is not on a server."""
+    return "" if (address := _address(entry)) is None else f"-{address.base.partition('://')[2].removesuffix('/v1')}"
+
+
+def _address(entry: _Entry) -> Address | None:
     if isinstance(entry, Result) or callable(entry.model):
-        return ""
-    address = find_model(str(entry.model), entry.engine).address
-    return "" if address is None else f"-{address.base.partition('://')[2].removesuffix('/v1')}"
+        return None
+    return find_model(str(entry.model), entry.engine).address
 
 
 def _output_folder(output: str | Path | None, name: str) -> Path:

@@ -24,7 +24,7 @@ LimitOrigin = Literal["default", "former_default", "chosen"]
 
 
 def without_secrets(run: JSONObject) -> JSONObject:
-    """The JSON of a `RunRecord` with placeholders for its secrets, whether it is new or an earlier release's."""
+    """The JSON of a new or a stored `RunRecord`, with placeholders for its secrets."""
     run = dict(run)
     if isinstance(sampling := run.get("sampling"), dict) and "request_fields" in sampling:
         run["sampling"] = sampling | {"request_fields": without_field_secrets(sampling["request_fields"])}

@@ -168,6 +168,6 @@ class Teacher:
 
 
 def without_teachers_secrets(identity: JSONObject) -> JSONObject:
-    """`Teacher.identity` with placeholders for its secrets, whether it is new or an earlier release's."""
-    hiders = {"model": without_url_secrets, "request_field": without_field_secrets}
-    return identity | {name: hide(identity[name]) for name, hide in hiders.items() if name in identity}
+    """A new or a stored `Teacher.identity`, with placeholders for its secrets."""
+    fields = {"request_field": without_field_secrets(identity["request_field"])} if "request_field" in identity else {}
+    return identity | fields | {"model": without_url_secrets(identity["model"])}
