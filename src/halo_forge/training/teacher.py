@@ -14,6 +14,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, get_args
 
+from halo_forge._util.secrets import without_field_secrets, without_url_secrets
 from halo_forge.errors import ModelError, UserError, did_you_mean
 from halo_forge.models.base import ReasoningEffort
 from halo_forge.models.controls import CONTROLS
@@ -163,4 +164,10 @@ class Teacher:
             for name, value in self.settings.given().items()
             if name in _KEYS and name not in _NOT_IN_IDENTITY
         }
-        return {"model": as_url(self.model, self.settings.engine, os.environ), **own}
+        return without_teachers_secrets({"model": as_url(self.model, self.settings.engine, os.environ), **own})
+
+
+def without_teachers_secrets(identity: JSONObject) -> JSONObject:
+    """A new or a stored `Teacher.identity`, with placeholders for its secrets."""
+    fields = {"request_field": without_field_secrets(identity["request_field"])} if "request_field" in identity else {}
+    return identity | fields | {"model": without_url_secrets(identity["model"])}

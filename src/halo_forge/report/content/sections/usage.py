@@ -69,6 +69,13 @@ def _cost_lines(result: Result) -> Iterator[str]:
         yield f"spent in all: {known} as counted, and an estimated {estimated} for requests without counts"
     elif spending is not None and result.beginning is not None:
         yield f"spent in all: {format_dollars(spending.known)}, with the answers that do not count yet"
+    elif spending is not None and spending.known > 1.005 * _cost_of_tries(result):
+        yield f"spent in all: {format_dollars(spending.known)}, with the requests that gave no counted answer"
+
+
+def _cost_of_tries(result: Result) -> float:
+    first = None if result.cost is None else result.cost.total
+    return sum(filter(None, (first, *(retry.cost for retry in result.later_tries.values()))))
 
 
 def _time_line(timing: Timing) -> Iterator[str]:
