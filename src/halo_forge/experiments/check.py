@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from halo_forge.errors import ModelError, stop_if_cancelled
+from halo_forge.errors import ModelError, OtherWeights, stop_if_cancelled
 from halo_forge.experiments.contenders import earlier_runs
 from halo_forge.experiments.stored_cells import StoredCell
 from halo_forge.experiments.suite_file import within
@@ -23,6 +23,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, picklable
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
+from halo_forge.runs.estimates.planning import Workload
 from halo_forge.runs.estimates.precision import least_precise
 from halo_forge.runs.fields import SCRIPTED
 from halo_forge.runs.from_model.model_plan import Planner
@@ -135,7 +136,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     digests[title] = _digest(spec, judging, asked.settings().sampling.to_json())
                     cell = request.read_cell(asked, judging, digests[title]) if request.read_cell else StoredCell()
                     if cell.other_weights is not None:  # plan the new run
-                        asked = ModelRequest.of(spec.model_copy(update={"fresh": True}), chosen, ignore)
+                        asked = _starting_over(asked)
                     kept = cell.result
                     if request.read_cell is not None and kept is None and not (spec.fresh or callable(spec.model)):
                         earlier[title] = _runs_to_reuse(asked, judging.problems)
@@ -145,7 +146,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     if kept is not None:
                         run = _skipped_plan(planner, problems, kept.samples.total)
                     elif request.dry_run:
-                        run, workload = check_and_plan(asked, judging, ignore, cancel)
+                        run, workload = _opened_plan(asked, judging, cancel, replaces=request.read_cell is not None)
                     else:
                         run = planner.plan(problems)
                 runs[title] = replace(run, title=title)
@@ -154,6 +155,22 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 precisions.setdefault(output.parent, []).append(precision)
     plan = DryRun(tuple(runs[title] for title in specs), tuple(map(least_precise, precisions.values())), tuple(notes))
     return CheckedRuns(plan, digests, judges, stored, earlier)
+
+
+def _opened_plan(
+    request: ModelRequest, judging: Judging, cancel: threading.Event, *, replaces: bool
+) -> tuple[RunPlan, Workload]:
+    """The plan with the open model. A suite `replaces` the stored run of a local model whose files have changed."""
+    try:
+        return check_and_plan(request, judging, ignore, cancel)
+    except OtherWeights:
+        if not replaces:
+            raise
+    return check_and_plan(_starting_over(request), judging, ignore, cancel)
+
+
+def _starting_over(request: ModelRequest) -> ModelRequest:
+    return ModelRequest.of(request.spec.model_copy(update={"fresh": True}), request.chosen, ignore)
 
 
 def _runs_to_reuse(request: ModelRequest, problems: ProblemSet) -> list[RunFiles]:

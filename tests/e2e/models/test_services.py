@@ -173,7 +173,7 @@ def test_a_suite_does_not_show_the_score_of_replaced_weights(halo: CommandLine, 
     halo("benchmark", "suite", "-m", "ollama:a", *SMALL)
     ollama.models["a:latest"].listed["digest"] = "2"
     answer = halo("benchmark", "suite", "-m", "ollama:a", *SMALL)
-    assert (answer.status, "the server has other weights now" in answer.err) == (3, True)
+    assert (answer.status, "is measured anew, because its server has other weights" in answer.err) == (0, True)
 
 
 def test_ollamas_models_are_listed_and_what_is_missing_gets_its_command(halo: CommandLine, ollama: Ollama) -> None:

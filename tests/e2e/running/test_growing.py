@@ -149,11 +149,9 @@ def test_another_compiler_judges_the_stored_texts_again(old: CommandLine) -> Non
     path.write_text(json.dumps(settings))
     before = samples(old, "run")
     command = (*RUN, "--samples", "3", "--output", "run.json")
-    refused = old(*command)
-    assert refused.status == 2
-    assert "judged with other settings (tools.python" in refused.complaint
-    _, _, typed = refused.complaint.partition("judge them again with --rejudge: ")
-    assert result(old, "run", old.shell(typed))["outcomes"] == ONE_OF_THREE
+    answer = old(*command)
+    assert "because the judge has changed (tools.python" in " ".join(answer.err.split())
+    assert result(old, "run", answer)["outcomes"] == ONE_OF_THREE
     assert {key: line["text"] for key, line in before.items()}.items() <= {
         key: line["text"] for key, line in samples(old, "run").items()
     }.items()
@@ -166,9 +164,7 @@ def test_corrected_tests_judge_the_stored_texts_again(old: CommandLine) -> None:
     assert old(*command).status == 0
     problems = old.lines("problems.jsonl")
     old.write("problems.jsonl", *({**one, "tests": "assert add(1, 2) == -1"} for one in problems))
-    refused = old(*command)
-    assert "tests of 12 problems, such as 'add-0'" in refused.complaint
-    found = result(old, "x", old(*command, "--rejudge"))
+    found = result(old, "x", old(*command))
     assert found["outcomes"] == ONE_OF_THREE
     assert samples(old, "x")["add-0", 0]["outcome"] == "wrong_answer"
     old.write("problems.jsonl", *({**one, "prompt": "Write it."} for one in problems))
@@ -191,4 +187,4 @@ def test_nothing_is_generated_for_a_problem_until_it_can_be_judged(old: CommandL
     for found in (old.json("x.json"), old.json("merged.json")):
         assert (found["total"], found["unscored"], found["missing"]) == (2, 3, 0)
     old.write("problems.jsonl", *problems)
-    assert result(old, "x", old(*command, "--output", "x.json", "--rejudge"))["samples"]["total"] == 9
+    assert result(old, "x", old(*command, "--output", "x.json"))["samples"]["total"] == 9

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import errno
 import hashlib
+import itertools
 import os
 import re
 import shutil
 import threading
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -37,6 +38,7 @@ from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.runs.estimates.precision import half_width, smallest_difference
 from halo_forge.runs.session import inputs
+from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.store.order import position
 from halo_forge.store.steps import StepLog
@@ -52,6 +54,7 @@ from support.runs.running import (
     RIGHT,
     UNJUDGEABLE,
     Events,
+    FakeEngine,
     change_problems,
     files_in,
     passes,
@@ -288,7 +291,7 @@ def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> 
     (stored,) = load_results(["bad.json"]).results
     assert refusal(planned, changed(stored, judge_revisions=[1]), GOOD, kind=Undecidable) == (
         "no decision: the verdicts of bad.json come from revision 1 of the judge, so a difference may come from the "
-        "judge; to judge it again, run `halo-forge benchmark update bad.json --rejudge`"
+        "judge; to judge it again, run `halo-forge benchmark update bad.json`"
     )
 
     invalid = changed(stored, caveats=[{"kind": "other_model", "what": "another model answered"}])
@@ -375,8 +378,10 @@ def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
     run(model=BAD, samples=1, output=None, time_limit=1)  # its texts have to be judged again
     run(model=SAME, samples=1, output=None, seed=9)
     _, events = decided(BAD, SAME, max_samples=1)
-    assert own_notes(events)[:4] == [
+    assert own_notes(events)[:5] == [
         "look 1 of 1, 8 problems, 1 sample each: bad",
+        "note: all answers are judged again, because the judge has changed (limits.cpu_s: 1.0 there, 5.0 now); no "
+        "answer is lost",
         "note: the samples of results/bad-p.json are used",
         "look 1 of 1, 8 problems, 1 sample each: same",
         f"note: results/same-p.json {NOT_USED}",
@@ -511,7 +516,9 @@ def test_a_run_of_the_first_format_is_not_reused_for_other_prompts(is_finished: 
 
 def test_a_run_of_an_earlier_format_is_reused_only_if_no_prompt_has_changed() -> None:
     run(model=BAD, samples=1, output=None)
-    write_lines("results/bad-p.run.json", [read_json("results/bad-p.run.json") | {"format": 5}])
+    stored = read_json("results/bad-p.run.json")
+    del stored["problems"]["asked"]
+    write_lines("results/bad-p.run.json", [stored | {"format": 5}])
     assert len(earlier_runs("bad", spec(), load_problems("p.jsonl"))) == 1
     write_lines("p.jsonl", [*map(problem, IDS[:-1]), problem(IDS[-1], prompt="Say something else.")])
     assert earlier_runs("bad", spec(), load_problems("p.jsonl")) == []
@@ -741,17 +748,21 @@ def test_a_full_disk_in_the_child_is_not_blamed_on_the_earlier_run(monkeypatch: 
     assert not any("is not used" in note for note in events.notes)
 
 
-def test_new_samples_in_a_copy_are_kept_after_a_mistake() -> None:
-    answers = [NO_CODE] * 3
+def test_new_samples_in_a_copy_are_kept_after_a_mistake(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = FakeEngine().install(monkeypatch)
+    run(model=BAD, samples=1, limit=1, output=None)
+    reply = engine.reply
 
-    def answer(messages: object) -> str:
-        if not answers:
-            raise UserError("out of answers")
-        return answers.pop()
+    def twice(requests: Any, cancel: threading.Event) -> Iterator[Any]:
+        yield from itertools.islice(reply(requests, cancel), 2)
+        raise UserError("out of answers")
 
-    run(model=answer, model_name="f", samples=1, limit=1, output=None)
-    assert refusal(decided, answer, SAME, model_name=["f", "g"], output="out") == "out of answers"
-    kept = [*read_lines("out/f.samples.jsonl"), *read_lines("out/f.generated.jsonl")]
+    monkeypatch.setattr(engine, "reply", twice)
+    monkeypatch.setattr(
+        "halo_forge.experiments.decide.earlier_runs", lambda *_: [RunFiles.of(Path("results/fake-p.json"))]
+    )
+    assert refusal(decided, BAD, SAME, output="out") == "out of answers"
+    kept = [*read_lines("out/bad.samples.jsonl"), *read_lines("out/bad.generated.jsonl")]
     assert len({line["problem_id"] for line in kept}) == 3
 
 
@@ -766,7 +777,8 @@ def test_a_problem_of_a_later_look_may_have_changed_since_an_earlier_run(
     monkeypatch.setattr("halo_forge.experiments.decide.plan_looks", lambda *_: looks)
     decision, events = decided(BAD, SAME)
     assert decision.baseline.total == 8
-    assert ("note: the samples of results/bad-p.json are used" in events.notes) is ("cases" in change)
+    assert "note: the samples of results/bad-p.json are used" in events.notes
+    assert sum(f"has changed ('{last}')" in note or f"have changed ('{last}')" in note for note in events.notes) == 1
 
 
 def test_a_stored_baseline_gets_its_given_name_and_only_its_first_tries_count() -> None:

@@ -371,14 +371,15 @@ def test_a_complete_cell_is_logged_to_a_tracker_without_its_server(monkeypatch: 
     assert retried.startswith("mlflow: logged as run")
 
 
-def test_a_server_that_has_changed_its_model_gets_a_row_for_each() -> None:
+def test_a_server_that_has_changed_its_model_is_measured_again() -> None:
     write_problems("a", "q.jsonl")
     listing = {"data": [{"id": "tiny"}]}
     with serving(models=("tiny", "other"), pages={"/v1/models": listing}) as server:
         measured(suite(server.url, samples=1))
         listing["data"] = [{"id": "other"}]
         found, _ = measured(suite(server.url, samples=1, benchmarks=["p.jsonl", "q.jsonl"]))
-    assert [column.baseline for column in found.table.benchmarks.values()] == ["tiny", "other"]
+    assert [column.baseline for column in found.table.benchmarks.values()] == ["other", "other"]
+    assert [read_json(str(file))["model"]["name"] for file in Path("out/p.old-1").glob("*.run.json")] == ["tiny"]
 
 
 def test_the_dry_run_has_the_precision_of_the_least_precise_model(calls: list[Any]) -> None:
@@ -419,22 +420,16 @@ def test_a_mistake_in_any_cell_is_found_before_the_first_runs() -> None:
     )
 
 
-def test_other_limits_of_a_complete_cell_are_found_before_the_first_runs() -> None:
+def test_other_limits_give_a_complete_cell_new_verdicts() -> None:
     measured(suite(BAD, samples=1))
-    slower = suite(M, BAD, samples=1, time_limit=3)
-    for call in (run_suite, plan_suite):
-        assert "bad on p: the run of out/p/bad.run.json was judged with other settings" in refusal(
-            call, slower, ignore, threading.Event()
-        )
-    assert not Path("out/p/m.json").exists()
-    assert measured(slower, rejudge=True)[0].failures == {}
+    slower = suite(BAD, samples=1, time_limit=3)
+    assert [(one.generated, one.judged) for one in plan_suite(slower, ignore, threading.Event()).runs] == [(2, 0)]
+    assert measured(slower)[0].results["bad", "p"].run_record.limits.cpu_s == 3
 
 
-def test_other_prompts_for_a_function_are_found_before_the_first_runs() -> None:
-    function = {"name": "f", "model": lambda messages: RIGHT}
-    measured(suite(function, samples=1))
-    assert plan_suite(suite(function), ignore, threading.Event()).runs[0].judged > 0
-    polite = suite(M, function, samples=1, system_prompt="Be polite.")
+def test_other_prompts_of_a_complete_cell_are_found_before_the_first_runs() -> None:
+    measured(suite(BAD, samples=1))
+    polite = suite(M, BAD, samples=1, system_prompt="Be polite.")
     for call in (run_suite, plan_suite):
         assert '(sampling.system_prompt: null there, "Be polite." now)' in refusal(
             call, polite, ignore, threading.Event()
@@ -442,18 +437,11 @@ def test_other_prompts_for_a_function_are_found_before_the_first_runs() -> None:
     assert not Path("out/p/m.json").exists()
 
 
-def test_the_dry_run_finds_that_a_complete_cell_had_other_packages() -> None:
-    measured(suite(BAD, samples=1))
-    record = "out/p/bad.run.json"
-    write_lines(record, [read_json(record) | {"packages": {"numpy": "2.0"}}])  # as with --python
-    assert "judged with other settings (numpy" in refusal(plan_suite, suite(BAD, samples=1), ignore, threading.Event())
-
-
 def test_the_dry_run_finds_that_a_complete_cell_had_other_weights() -> None:
     measured(suite(BAD, samples=1))
     assert plan_suite(suite(BAD, samples=1), ignore, threading.Event()).completion_tokens == 0
     write_answers("bad.jsonl", **dict.fromkeys("abcdefgh", (RIGHT,)))
-    assert "other settings (model.sha256" in refusal(plan_suite, suite(BAD, samples=1), ignore, threading.Event())
+    assert plan_suite(suite(BAD, samples=1), ignore, threading.Event()).runs[0].generated == 0
 
 
 def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) -> None:

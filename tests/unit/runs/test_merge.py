@@ -444,9 +444,10 @@ def test_a_run_that_ended_before_its_first_sample_is_no_obstacle() -> None:
 def test_servers_whose_weights_may_differ_get_a_caveat() -> None:
     run_shards(samples=1)
     for number in (1, 2):
-        edit(f"parts/{number}.run.json", "model", "fingerprint", to={"path": str(number)})
+        edit(f"parts/{number}.run.json", "model", "fingerprint", to={"logprobs": [{"a": -number / 10}]})
     assert [caveat.what for caveat in merged().caveats if caveat.kind == "weights_changed"] == [
-        "the server of part 2 may have had another model: it loads its weights from another path"
+        "the server of part 2 may have had another model: its log-probabilities for a test prompt differ by 0.1 on "
+        "average"
     ]
 
 
