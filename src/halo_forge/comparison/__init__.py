@@ -4,7 +4,7 @@
 `power` says what they can detect, and `build` combines them in a `Comparison`. `gate` has the rules of ``--require``,
 and `margin` its interval. `grid` arranges results from several benchmarks in a `board` (leaderboard). `ranking`
 orders the models, `odd_runs` leaves out what does not fit, and `resources` compares scores with costs.
-`effort` tests the tokens, steps and cost of agents.
+`absent` adds the models without a score, and `effort` tests the tokens, steps and cost of agents.
 A "gap" is one problem's difference in score. Nothing here prints or writes.
 
 Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.
@@ -14,14 +14,15 @@ from halo_forge.comparison.board import Leaderboard, Standing
 from halo_forge.comparison.entry import compare, leaderboard, side_by_side, tabulate
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.gathering import gather
-from halo_forge.comparison.types import Category, Change, Comparison, Direction, Method, Pair, Row
+from halo_forge.comparison.types import Absent, Category, Change, Comparison, Direction, Method, Pair, Row
 
 OFFERED = """
-    board build checks cut_answers decision feedback_gain gate grid interim limited_episodes lost_samples margin
+    absent board build checks cut_answers decision feedback_gain gate grid interim limited_episodes lost_samples margin
     odd_runs ranking resources selection statistics types
 """
 
 __all__ = [
+    "Absent",
     "Candidate",
     "Category",
     "Change",

@@ -26,6 +26,7 @@ from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Dir
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, rerun_standard_error
 from halo_forge.results.caveats.finding import caveats_of
+from halo_forge.results.caveats.missing_work import counted_part_caveat
 from halo_forge.results.other_tools.trials import ImportedResult
 from halo_forge.results.revisions import MIXED_REVISIONS, OTHER_REVISION, have_different_judges, other_revision
 from halo_forge.results.schema import ProblemCount, Result
@@ -65,6 +66,8 @@ def build_comparison(
     rows = tuple(
         _with_ranges(_row(result, ids, ks, metrics, other_revision(result, results)), asked) for result in results
     )
+    if len(results) > 1:
+        rows = tuple(map(_with_compared_part, rows))
     if tries != 1:
         rows = tuple(_with_first_and_last_try(row, ids, tries) for row in rows)
     has_all_scores = not any(row.pass_at_k[ks[0]].is_only_range for row in rows)
@@ -230,6 +233,14 @@ def _row(
         compile_rate=_compile_rate(result, _problems(result, ids), groups),
         caveats=caveats,
     )
+
+
+def _with_compared_part(row: Row) -> Row:
+    """A row whose caveat counts the compared problems, and not all that its run had answered when it ended."""
+    if (beginning := row.result.beginning) is None:
+        return row
+    own, compared = (counted_part_caveat(row.result, beginning, problems) for problems in (None, row.total))
+    return replace(row, caveats=tuple(compared if caveat == own else caveat for caveat in row.caveats))
 
 
 def _with_ranges(row: Row, asked: Sequence[str]) -> Row:

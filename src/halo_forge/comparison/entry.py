@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import product
 
 from halo_forge._util.readers.files import stem
+from halo_forge.comparison.absent import as_interim, folder_contents, scored_so_far, with_absent
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.checks import common_problems, obstacles, remarks
@@ -90,7 +91,7 @@ def tabulate(
     """
     results = with_unique_names([first_try(result) for result in results])  # they may come from an earlier table
     optional = set() if force or rule is not None else not_named(results, sources, baseline)
-    results, notes = without_odd_runs(results, optional)
+    results, notes = without_odd_runs(scored_so_far(results, optional), optional)
 
     table: Comparison | Leaderboard
     if (cells := as_grid(results)) is None:
@@ -119,6 +120,7 @@ def tabulate(
             tries=tries,
             all_pairs=all_pairs,
         )
+    table = with_absent(as_interim(table), *folder_contents(sources))
     return replace(table, remarks=(*notes, *table.remarks), is_baseline_chosen=baseline is not None)
 
 

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
+from halo_forge.comparison.absent import folder_contents
 from halo_forge.comparison.checks import obstacles
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results.reading.find import (
@@ -37,7 +38,9 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
         raise _too_few_error("no result", notes)
     subfolder_files = results_in_subfolders(results)
     wants_stages = is_shell_pattern(sources) and not is_gate
-    if len(results) == 1:
+    if len(results) == 1 and not is_gate and _has_suite_of_several(sources):  # its other runs get rows without a score
+        added = []
+    elif len(results) == 1:
         if is_gate and _names_a_candidate(sources, results[0]):  # no other result may pass the gate in its place
             raise _too_few_error(f"only {quote_path(results[0].path)}", notes)
         added = _comparable_files(results[0], subfolder_files, notes)
@@ -52,6 +55,11 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     added_results, added_notes = load_results(added)
     results = with_unique_names([*results, *added_results])
     return LoadedResults(in_training_order(results) if wants_stages else results, notes + added_notes)
+
+
+def _has_suite_of_several(sources: Sequence[ResultSource]) -> bool:
+    suites, _ = folder_contents(sources)
+    return any(len(suite.state.cells) > 1 for suite in suites)
 
 
 def _names_a_candidate(sources: Sequence[ResultSource], single_result: Result) -> bool:

@@ -6,8 +6,7 @@ The user only names files, so their contents and paths have to tell which belong
 from __future__ import annotations
 
 import os
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, filterfalse
 from pathlib import Path
 
@@ -15,6 +14,7 @@ from halo_forge._util.readers.files import stem
 from halo_forge.errors import quote_path
 from halo_forge.results.reading.find import result_of_run
 from halo_forge.results.schema import Result
+from halo_forge.store.suite import STATE_FILE
 
 # A file in a suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.
 COMPLETE_CELLS_FILE = ".complete"
@@ -111,10 +111,15 @@ def _problem_set_name(group: Sequence[Result]) -> str | None:
     return next(filter(None, (result.run_record.problems.name for result in group)), None)
 
 
+def suite_folder_at(path: str | Path) -> Path | None:
+    """The folder of the suite that has this result file."""
+    folder = Path(os.path.abspath(path)).parent.parent
+    return folder if any(os.path.isfile(folder / name) for name in (COMPLETE_CELLS_FILE, STATE_FILE)) else None
+
+
 def _suite_of(result: Result) -> Path | None:
-    """The folder of the suite that has this result. Its benchmarks may be one set with different settings."""
-    folder = Path(os.path.abspath(result.path)).parent.parent
-    return folder if result.problems and os.path.isfile(folder / COMPLETE_CELLS_FILE) else None
+    """A suite's benchmarks may be one set with different settings, which only their folders tell apart."""
+    return suite_folder_at(result.path) if result.problems else None
 
 
 def _file_name(result: Result) -> str:
@@ -163,10 +168,33 @@ def _model_names(
     places = [names for names in (files, folders) if len(set(names.values())) > 1 and not mixes_models(names)]
     sampled = {path: of_runs[path] for path, run in runs.items() if run.run_record.is_generated}
     places = [*(names | sampled for names in places), *places]  # a run keeps its model's name, unless that adds rows
-    disambiguated = dict(models)  # a path in place of each model name that a benchmark has twice
-    for group in groups:
-        counts = Counter(models[result.path] for result in group)
-        disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
+    disambiguated = models | {result.path: _file_in_folder(result, results) for result in _further_runs(groups, models)}
     paths = {result.path: quote_path(result.path) for result in results}  # a model may be named like one of these
     candidates = filterfalse(mixes_models, filter(tells_results_apart, [models, *places, disambiguated, of_runs]))
     return min(candidates, key=lambda names: len({*names.values()}), default=paths)
+
+
+def _further_runs(groups: Sequence[Sequence[Result]], models: Mapping[str, str]) -> Iterator[Result]:
+    """The results that can't have their model's name, because a benchmark has that model twice.
+
+    The name stays with the run that was sampled like the model's runs on the other benchmarks, if only one was.
+    """
+
+    def namesakes(result: Result, group: Sequence[Result]) -> list[Result]:
+        return [other for other in group if models[other.path] == models[result.path]]
+
+    def sampling(result: Result) -> object:
+        return result.run_record.samples, result.run_record.sampling
+
+    for group in groups:
+        for result in group:
+            if len(rivals := namesakes(result, group)) > 1:
+                usual = [sampling(own[0]) for other in groups if len(own := namesakes(result, other)) == 1]
+                if [rival.path for rival in rivals if sampling(rival) in usual] != [result.path]:
+                    yield result
+
+
+def _file_in_folder(result: Result, results: Sequence[Result]) -> str:
+    """A result's path without the folder that all share."""
+    shared = os.path.commonpath([os.path.dirname(os.path.abspath(other.path)) for other in results])
+    return quote_path(os.path.relpath(result.path, shared))

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterator, Sequence
-from pathlib import Path
 
 from halo_forge.comparison.checks import obstacles
-from halo_forge.comparison.grid import COMPLETE_CELLS_FILE, by_benchmark
+from halo_forge.comparison.grid import by_benchmark, suite_folder_at
 from halo_forge.errors import quote_path
 from halo_forge.results.reading.find import LoadedResults, ResultSource, is_shell_pattern, with_unique_names
 from halo_forge.results.schema import Result
@@ -32,6 +31,7 @@ def without_odd_runs(results: Sequence[Result], optional: Collection[str]) -> Lo
     reasons = {path: f"as not comparable: {reason}" for path, reason in odd if path in optional}
     stopped = (result.path for group in benchmarks for result in stopped_early(group))
     reasons |= {path: "because it has ended before the others" for path in stopped if path in optional}
+    reasons |= {path: reason for path, reason in _repeated_runs(benchmarks) if path in optional}
     reasons = {path: reason for path, reason in _reused_runs(results) if path in optional} or reasons
     kept = [result for result in results if result.path not in reasons]
     if not reasons or len(kept) < 2:
@@ -63,8 +63,17 @@ def _reused_runs(results: Sequence[Result]) -> Iterator[tuple[str, str]]:
             yield result.path, f"because {quote_path(in_suite[samples_of(result)])} has the same samples"
 
 
+def _repeated_runs(benchmarks: Sequence[Sequence[Result]]) -> Iterator[tuple[str, str]]:
+    """The path of each further run of a suite's model. Among several benchmarks, it could have no rank of its own."""
+    for results in benchmarks if len(benchmarks) > 1 else ():
+        in_suite = {result.model: result.path for result in results if result.model and _is_in_suite(result)}
+        for result in results:
+            if result.model in in_suite and not _is_in_suite(result):
+                yield result.path, f"because {quote_path(in_suite[result.model])} is the suite's run of that model"
+
+
 def _is_in_suite(result: Result) -> bool:
-    return os.path.exists(Path(result.path).parent.parent / COMPLETE_CELLS_FILE)
+    return suite_folder_at(result.path) is not None
 
 
 def _odd_runs(results: Sequence[Result], *, any_token_limit: bool) -> Iterator[tuple[str, str]]:

@@ -67,10 +67,13 @@ def report_results(options: ReportOptions) -> None:
     trajectories = [] if options.atif is None else _trajectory_outputs(results, Path(options.atif))
     declare(reads=files_of(results), writes=[*reports, *(file for _, _, files in trajectories for file in files)])
 
+    def has_absent() -> bool:
+        return any(Path(path).is_dir() for path in options.results) and bool(comparison().absent)
+
     has_comparison_options = ks is not None or options.baseline is not None
     if options.show is not None:
         print_problem(results, options.show, is_full=options.full)
-    elif output_format == "table" and _is_one_run(results) and not has_comparison_options:
+    elif output_format == "table" and _is_one_run(results) and not (has_comparison_options or has_absent()):
         print_result(results[0], overview)
     elif output_format is not None:
         if options.baseline is None:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.checks import common_problems
 from halo_forge.metrics import mean_pass_at_k
+from halo_forge.report.content.common_part import on_common_problems
 from halo_forge.results.reading.companion_files import ResultEvidence, joined_id, with_stored_ids
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
@@ -65,6 +66,7 @@ def outcome_bars(results: Sequence[Result], evidences: Sequence[ResultEvidence])
 
 def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:
     """One result per model. For a leaderboard, it combines the model's results, with each benchmark as a category."""
+    compared = on_common_problems(compared)
     if isinstance(compared, Comparison):
         return [row.result for row in compared.rows]
     joined = []

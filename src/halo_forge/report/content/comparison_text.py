@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from halo_forge.comparison.lost_samples import lost_clause
 from halo_forge.comparison.types import ALPHA, Comparison, Pair, Place, Row
 from halo_forge.errors import pluralise
+from halo_forge.report.content.absent_text import whole_headline
 from halo_forge.report.content.agent_text import is_agent
 from halo_forge.report.content.cut_text import cut_clause, how_to_finish, measure_within_limit
 from halo_forge.report.content.numbers import (
@@ -61,6 +62,10 @@ def best_first(comparison: Comparison) -> list[Row]:
 
 def headline(comparison: Comparison) -> str:
     """The answer to "which one is best?", for readers who read nothing else."""
+    return whole_headline(comparison, _verdict_headline(comparison))
+
+
+def _verdict_headline(comparison: Comparison) -> str:
     if len(comparison.rows) == 1:
         return _single_headline(comparison, comparison.rows[0])
     if comparison.unfinished:

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
+from statistics import fmean
 
 from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.errors import pluralise
+from halo_forge.report.content.absent_text import model_count, whole_headline
+from halo_forge.report.content.agent_text import is_agent
 from halo_forge.report.content.comparison_text import (
     OWN_SCORE,
     UNKNOWN,
@@ -21,13 +24,19 @@ from halo_forge.report.content.comparison_text import (
     rate_cell,
 )
 from halo_forge.report.content.numbers import NO_ESTIMATE
-from halo_forge.report.content.ranking_text import leaders, ranking_headline, shows_ranks, table_order
+from halo_forge.report.content.ranking_text import all_score_zero, leaders, ranking_headline, shows_ranks, table_order
 from halo_forge.results.other_tools.trials import own_score
 
 
 def headline(board: Leaderboard) -> str:
     """A short summary that names the models that have the best mean, or may have it."""
-    size = f"{pluralise(len(board.models), 'model')} on {pluralise(len(board.benchmarks), 'benchmark')}"
+    if board.absent and len(board.models) == len(board.benchmarks) == 1:
+        return whole_headline(board, next(iter(board.benchmarks.values())).headline)
+    return whole_headline(board, _verdict_headline(board))
+
+
+def _verdict_headline(board: Leaderboard) -> str:
+    size = f"{pluralise(model_count(board), 'model')} on {pluralise(len(board.benchmarks), 'benchmark')}"
     if shows_ranks(board):
         return ranking_headline(board)
     if outdated := [f"{model} on {name}" for name, part in board.benchmarks.items() for model in part.to_judge_again]:
@@ -85,7 +94,7 @@ def score_tables(board: Leaderboard) -> list[Table]:
             start["mean"] = rate_cell(mean)
         if is_ranking:
             start["rank"] = rank_cell(place)
-        main_table[position] = start | cells
+        main_table[position] = start | cells | compile_cells(board, model)
 
     metrics = dict.fromkeys(name for comparison in board.benchmarks.values() for name in comparison.rows[0].metrics)
     has_own_scores = any(own_score(result) is not None for result in board.named_results.values())
@@ -95,6 +104,15 @@ def score_tables(board: Leaderboard) -> list[Table]:
         *(_table(board, f"pass@{k}", partial(pass_at_k_cell, k=k)) for k in board.ks[1:]),
         *(_table(board, name, partial(_metric_cell, name=name)) for name in metrics),
     ]
+
+
+def compile_cells(compared: Comparison | Leaderboard, model: str) -> dict[str, Cell]:
+    """If all models score 0, a model's compile rate, which is then the only difference to see."""
+    if not all_score_zero(compared) or any(map(is_agent, compared.named_results.values())):
+        return {}
+    rates = [row.compile_rate.value for part in compared.parts for row in part.rows if row.result.name == model]
+    known = [rate for rate in rates if rate is not None]
+    return {"compile rate": rate_cell(replace(NO_ESTIMATE, value=fmean(known) if known else None))}
 
 
 def _has_means(board: Leaderboard) -> bool:

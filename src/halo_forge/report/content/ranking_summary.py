@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.lost_samples import lost_clause, lost_counts
 from halo_forge.errors import first_few, pluralise
+from halo_forge.report.content.absent_text import model_count
 from halo_forge.report.content.caveat_text import (
     SMALL_SHARE,
     CaveatLine,
@@ -18,8 +19,16 @@ from halo_forge.report.content.caveat_text import (
 )
 from halo_forge.report.content.comparison_text import OWN_SCORE, UNKNOWN, Cell, comparison_table
 from halo_forge.report.content.effort_text import effort_sentences
-from halo_forge.report.content.leaderboard_text import open_verdicts, score_tables
-from halo_forge.report.content.ranking_text import group_of, is_in_rank_order, leaders, shows_differences, shows_ranks
+from halo_forge.report.content.leaderboard_text import compile_cells, open_verdicts, score_tables
+from halo_forge.report.content.ranking_text import (
+    all_score_zero,
+    group_of,
+    has_stages,
+    is_in_rank_order,
+    leaders,
+    shows_differences,
+    shows_ranks,
+)
 from halo_forge.report.content.resource_text import amount_cell, differs_clearly, format_amount, main_trade_offs
 from halo_forge.types.caveat_kinds import Severity
 
@@ -67,6 +76,7 @@ def score_lines(compared: Comparison | Leaderboard) -> list[ScoreLine]:
         name = next(iter(cells.values())).value
         place = compared.ranking.get(name)
         details = {title: cells[title] for title in titles if title in cells and title != score_title}
+        details |= compile_cells(compared, name)
         if shows_ranks(compared) and not has_groups:
             details["standing"] = Cell(group_of(compared, name))
         lines.append(
@@ -94,8 +104,16 @@ def practical_lines(compared: Comparison | Leaderboard) -> list[str]:
 
 
 def practical_choice(compared: Comparison | Leaderboard) -> str:
-    """A sentence that names the cheapest and the fastest leader; empty if there is no such choice."""
-    names = leaders(compared) if compared.gate is None else []
+    """A sentence that names the cheapest and the fastest leader; empty if there is no such choice.
+
+    The stages of one training have the same size, so their speeds differ only by chance or by their answers' lengths.
+    """
+    if compared.gate is not None:
+        return ""
+    if all_score_zero(compared):
+        return _too_hard(compared)
+
+    names = [] if has_stages(compared) else leaders(compared)
     clauses = []
     for trade_off in main_trade_offs(compared):
         resource = trade_off.resource
@@ -109,6 +127,17 @@ def practical_choice(compared: Comparison | Leaderboard) -> str:
     return f"Of these {len(names)}, {', and '.join(clauses)}." if clauses else ""
 
 
+def _too_hard(compared: Comparison | Leaderboard) -> str:
+    """What to do if no model has solved a problem."""
+    sets = [(result.run_record.problems.name or "").lower() for result in compared.named_results.values()]
+    advice = "try an easier set, such as humaneval"
+    if any(name.startswith("composed") for name in sets):  # the easiest set that we have
+        advice = "read some answers, because even very small models solve a part of composed"
+    elif any(name.startswith(("humaneval", "mbpp")) for name in sets):
+        advice = "try an easier set, such as composed"
+    return f"No model has solved a problem, so the scores can't rank them; {advice}."
+
+
 def scope(compared: Comparison | Leaderboard) -> str:
     """What was ranked, such as ``8 models · humaneval, mbpp · 140 problems``."""
     if isinstance(compared, Leaderboard):
@@ -116,7 +145,7 @@ def scope(compared: Comparison | Leaderboard) -> str:
     else:
         sets = [compared.rows[0].result.run_record.problems.name or ""]
     problems = pluralise(count, "problem") if (count := _problem_count(compared)) else ""
-    return " · ".join(filter(None, (pluralise(len(compared.models), "model"), ", ".join(sets), problems)))
+    return " · ".join(filter(None, (pluralise(model_count(compared), "model"), ", ".join(sets), problems)))
 
 
 def compared_lines(

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import pluralise
+from halo_forge.report.content.absent_text import model_count
 from halo_forge.report.content.cut_text import within_limit
 from halo_forge.report.content.numbers import format_percent
 from halo_forge.results.stages import stage_numbers
@@ -22,8 +23,22 @@ def shows_ranks(compared: Comparison | Leaderboard) -> bool:
 
 def is_in_rank_order(compared: Comparison | Leaderboard) -> bool:
     """Whether the table lists the best model first. The stages of a training keep their order."""
+    return shows_ranks(compared) and not has_stages(compared)
+
+
+def has_stages(compared: Comparison | Leaderboard) -> bool:
+    """Whether the table has stages of one training."""
     stages = (number for part in compared.parts for number in stage_numbers([row.result for row in part.rows]))
-    return shows_ranks(compared) and all(number is None for number in stages)
+    return any(number is not None for number in stages)
+
+
+def all_score_zero(compared: Comparison | Leaderboard) -> bool:
+    """Whether several models are ranked, and none has solved a problem in any try."""
+    results = compared.named_results.values()
+    has_later_pass = any(later.passed for result in results for later in result.later_tries.values())
+    return (
+        bool(compared.ranking) and not has_later_pass and all(one.mean.value == 0 for one in compared.ranking.values())
+    )
 
 
 def shows_differences(compared: Comparison | Leaderboard) -> bool:
@@ -58,12 +73,13 @@ def ranking_headline(compared: Comparison | Leaderboard) -> str:
     is_plain = compared.k == 1 and all(result.max_tries == 1 for result in results) and compared.tries == 1
     measure = "" if is_plain else f" at {compared.measure()}"  # results with tries have two rates
     score = format_percent(ranking[first].mean) + measure + within_limit(results)
-    subject = first if len(ranking) == len(compared.models) else f"Of the {len(ranking)} ranked models, {first}"
+    subject = first if len(ranking) == model_count(compared) else f"Of the {len(ranking)} ranked models, {first}"
 
     if not others:
         return f"{subject} is the best, with {score}."
     if all(place.rank == 1 for place in ranking.values()):
-        return f"The data cannot tell which is best: all {len(ranking)} scored {score}."
+        everyone = "both" if len(ranking) == 2 else f"all {len(ranking)}"
+        return f"The data cannot tell which is best: {everyone} scored {score}."
 
     rivals = " and ".join(others)
     if len(others) > 1 and (len(others) > _MAX_NAMED or len(rivals) > _MAX_CHARS):

@@ -13,6 +13,7 @@ from dataclasses import asdict
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, EffortChange, Pair, Place, Row
+from halo_forge.report.content.absent_text import unscored_models
 from halo_forge.report.content.comparison_text import sentence, verdict
 from halo_forge.report.content.gate_text import gate_sentence
 from halo_forge.report.content.numbers import NO_ESTIMATE
@@ -49,6 +50,7 @@ def _document(compared: Comparison | Leaderboard, gate_baseline: str) -> JSONObj
         "gate": _gate(compared, gate_baseline),
         "models": [model | amounts_by_key(trade_offs, model["name"]) for model in models],
         "ranking": [_place(name, place) for name, place in compared.ranking.items()],
+        **({"absent": [asdict(one) for one in compared.absent]} if compared.absent else {}),
         "unbeaten": pareto_fronts(trade_offs),
         **details,
         "forced": list(compared.forced),
@@ -187,7 +189,12 @@ def to_records(compared: Comparison | Leaderboard) -> list[JSONObject]:
         columns |= {"rank": place and place.rank, "may_be_best": place and place.may_be_best}
         if isinstance(compared, Leaderboard):
             columns |= {"mean_low": place and place.mean.low, "mean_high": place and place.mean.high}
-    return rows
+    if not compared.absent:
+        return rows
+
+    reasons = {one.model: one.reason for one in compared.absent}
+    rows += [dict.fromkeys(rows[0]) | {"name": name} for name in unscored_models(compared)]
+    return [row | {"no_score": reasons.get(str(row["name"]))} for row in rows]
 
 
 def to_csv(compared: Comparison | Leaderboard) -> str:

@@ -6,9 +6,11 @@ from collections.abc import Iterator
 
 from halo_forge.comparison import Comparison, GateOutcome, Leaderboard
 from halo_forge.errors import pluralise
+from halo_forge.report.content.absent_text import absent_rows
 from halo_forge.report.content.caveat_text import remark_line
 from halo_forge.report.content.comparison_text import (
     OWN_SCORE,
+    Cell,
     Table,
     against_baseline,
     comparison_table,
@@ -25,12 +27,12 @@ _GATE_MARKS = {GateOutcome.PASSED: "✅", GateOutcome.FAILED: "❌", GateOutcome
 
 def to_markdown(compared: Comparison | Leaderboard) -> str:
     """A Markdown document: the outcome of the gate, then the scores and the verdict, then the table of resources."""
-    tables, legend_lines = _scores_and_legend(compared)
+    (first, *further), legend_lines = _scores_and_legend(compared)
     sentences = [*legend_lines, *_verdict_lines(compared)]
     endings = endings_table(compared) if isinstance(compared, Comparison) else []
     blocks = [
         *(f"{_GATE_MARKS[kind]} **{kind.upper()}**: {for_markdown(line)}" for kind, line in gate_lines(compared)),
-        *map(_markdown_table, tables),
+        *map(_markdown_table, (_with_absent(first, compared), *further)),
         *([_markdown_table(endings)] if endings else []),
         *map(for_markdown, [*sentences, *_warnings_and_notes(compared, has_endings=bool(endings))]),
     ]
@@ -49,12 +51,14 @@ def to_latex(compared: Comparison | Leaderboard) -> str:
         for line in (*gate, *sentences, *resource_legend(compared), *_warnings_and_notes(compared))
     ]
     first = [scores | resources for scores, resources in zip(first, resource_cells(compared).values(), strict=True)]
+    first = _with_absent(first, compared)
     return "\n".join([*comments, *(line for table in (first, *further) for line in _latex_table(table))]) + "\n"
 
 
 def to_plain_text(compared: Comparison | Leaderboard) -> str:
     """What `print` shows: the verdict, a line with each model's score, and the number of notes."""
     (table, *_), _ = _scores_and_legend(compared)
+    table = _with_absent(table, compared)
     name, score, *_ = (title for title in table[0] if title not in ("rank", OWN_SCORE))
     width = max(len(row[name].value) for row in table)
     verdict = [f"{outcome.upper()}: {line}" for outcome, line in gate_lines(compared)] or [compared.headline]
@@ -69,6 +73,14 @@ def _scores_and_legend(compared: Comparison | Leaderboard) -> tuple[list[Table],
     if isinstance(compared, Leaderboard):
         return score_tables(compared), legend(compared)
     return [comparison_table(compared)], []
+
+
+def _with_absent(table: Table, compared: Comparison | Leaderboard) -> Table:
+    """The table of scores with a row for each model that has none."""
+    name_title, score_title, *_ = (title for title in table[0] if title not in ("rank", OWN_SCORE))
+    empty = dict.fromkeys(table[0], Cell(""))
+    rows = absent_rows(compared)
+    return [*table, *(empty | {name_title: Cell(name), score_title: Cell("no score", why)} for name, why in rows)]
 
 
 def _verdict_lines(compared: Comparison | Leaderboard) -> list[str]:

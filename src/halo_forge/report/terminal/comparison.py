@@ -18,6 +18,7 @@ from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.errors import pluralise
+from halo_forge.report.content.absent_text import NO_SCORE, absent_rows
 from halo_forge.report.content.caveat_text import remark_line
 from halo_forge.report.content.comparison_text import (
     Cell,
@@ -47,6 +48,7 @@ from halo_forge.report.content.resource_text import (
     score_title,
     shown_trade_offs,
 )
+from halo_forge.report.escaping import printable
 from halo_forge.report.terminal.result import number_table
 from halo_forge.report.terminal.review import review_lines
 
@@ -67,6 +69,7 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     return paragraphs(
         gate_texts(comparison) or _heading(comparison),
         _ranking_tables(comparison, console) or _full_table(comparison, console),
+        _absent_table(comparison),
         fitted_tables(endings_table(comparison), console),
         compared_lines(comparison, has_endings=True),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
@@ -89,6 +92,7 @@ def render_leaderboard(board: Leaderboard, console: Console) -> RenderableType:
             *(_ranking_tables(board, console) or fitted_tables(main_table, console)),
             *(Text(line, "dim") for line in legend(board)),
         ],
+        _absent_table(board),
         *(fitted_tables(table, console) for table in other_tables),
         compared_lines(board),
         resource_lines(board, console),
@@ -99,7 +103,7 @@ def render_leaderboard(board: Leaderboard, console: Console) -> RenderableType:
 def _heading(compared: Comparison | Leaderboard) -> Iterator[RenderableType]:
     yield with_whole_commands(compared.headline, "bold")
     yield from map(Text, practical_lines(compared))
-    if compared.ranking and (isinstance(compared, Leaderboard) or not shows_differences(compared)):
+    if compared.absent or (compared.ranking and (isinstance(compared, Leaderboard) or not shows_differences(compared))):
         yield Text(scope(compared), "dim")
 
 
@@ -134,6 +138,18 @@ def _ranking_tables(compared: Comparison | Leaderboard, console: Console) -> Seq
         return whole
     main = fitted_tables(_grouped(lines, lambda line: score(line) | line.costs), console)
     return [*main, Text(), *fitted_tables(_grouped(lines, lambda line: line.details), console)]
+
+
+def _absent_table(compared: Comparison | Leaderboard) -> list[RenderableType]:
+    """A row for each model without a score, with the reason."""
+    if not compared.absent:
+        return []
+    table = Table.grid(padding=(0, 0, 0, 3), pad_edge=True)
+    table.add_column(overflow="fold")
+    table.add_column(overflow="fold")
+    for name, reason in absent_rows(compared):
+        table.add_row(Text(_wrapped_name(printable(name))), Text(printable(reason)))
+    return [Text(NO_SCORE, "yellow"), table]
 
 
 def _grouped(lines: Sequence[ScoreLine], cells_of: Callable[[ScoreLine], dict[str, Cell]]) -> CellTable:

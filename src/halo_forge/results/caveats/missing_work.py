@@ -15,6 +15,7 @@ from halo_forge.types import Caveat
 from halo_forge.types.verdict import ErrorCause
 
 MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time again"
+NO_TIME_FOR_A_SCORE = f"--max-time is over before its first {MIN_PROBLEMS} answers, which a score needs"
 _MAX_REASON_CHARS = 300
 _MAX_REASONS = 100  # distinct ones that are counted
 
@@ -24,10 +25,12 @@ class Unfinished(Check):
         result = run.result
         if (progress := result.unfinished) is None:
             return
-        what = f"UNFINISHED ({progress})"
         if result.beginning is not None:
-            what += f": {_counted_part(result, result.beginning)}"
-        elif progress.judged == progress.wanted:
+            yield counted_part_caveat(result, result.beginning)
+            return
+
+        what = f"UNFINISHED ({progress})"
+        if progress.judged == progress.wanted:
             what += ": later tries may be missing" if result.max_tries > 1 else ": the result is not written yet"
         elif result.samples.total:
             bias = "short episodes finish first" if result.agent else "the samples that finish first are not typical"
@@ -43,30 +46,37 @@ class Unfinished(Check):
 class Incomplete(Check):
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         result = run.result
-        if not (missing := result.missing) or result.unfinished is not None:
+        if not result.missing or result.unfinished is not None:
             return
-        covered = f"these numbers cover only the other samples{_worst_case_suffix(run)}"
-        if result.beginning is not None:
-            covered = _counted_part(result, result.beginning)
-
-        if not result.ended_at_time_limit:
-            what = f"NOT COMPLETE: {pluralise(missing, 'sample is', 'samples are')} missing; {covered}"
-            yield Caveat("incomplete", what, HOW_TO_RESUME, samples=missing)
-        elif result.total:
-            yield Caveat("time_limit", f"--max-time is over; {covered}", MORE_TIME_ADVICE)
-        else:
+        if result.ended_at_time_limit and not result.total:
             what = f"NO SCORE: --max-time is over, and a score needs the answers to the first {MIN_PROBLEMS} problems"
             yield Caveat("too_few_answers", what, MORE_TIME_ADVICE)
+        elif result.beginning is not None:
+            yield counted_part_caveat(result, result.beginning)
+        else:
+            yield _ended_early(result, f"these numbers cover only the other samples{_worst_case_suffix(run)}")
 
 
-def _counted_part(result: Result, beginning: CountedBeginning) -> str:
-    text = f"the score rests on {result.total} of {pluralise(beginning.set_size, 'problem')}"
-    if result.total == beginning.set_size:
+def counted_part_caveat(result: Result, beginning: CountedBeginning, compared_on: int | None = None) -> Caveat:
+    """Why a run counts only a `beginning`, and how much that is. A comparison may be on fewer problems."""
+    problems = result.total if compared_on is None else compared_on
+    text = f"the score rests on {problems} of {pluralise(beginning.set_size, 'problem')}, taken in random order"
+    if problems == beginning.set_size:
         text = f"the score rests on all problems, with {pluralise(result.samples.total, 'sample')}"
-    else:
-        text += ", taken in random order"
-    later = pluralise(beginning.kept, "later answer counts", "later answers count")
-    return f"{text} ({later} once the slower ones have ended)" if beginning.kept else text
+    if beginning.kept and compared_on is None:
+        later = pluralise(beginning.kept, "later answer counts", "later answers count")
+        text += f" ({later} once the slower ones have ended)"
+
+    if result.unfinished is None:
+        return _ended_early(result, text)
+    return Caveat("unfinished", f"UNFINISHED ({result.unfinished}): {text}", HOW_TO_RESUME, samples=result.missing)
+
+
+def _ended_early(result: Result, covered: str) -> Caveat:
+    if result.ended_at_time_limit:
+        return Caveat("time_limit", f"--max-time is over; {covered}", MORE_TIME_ADVICE)
+    what = f"NOT COMPLETE: {pluralise(result.missing, 'sample is', 'samples are')} missing; {covered}"
+    return Caveat("incomplete", what, HOW_TO_RESUME, samples=result.missing)
 
 
 class NotJudged(Check):
