@@ -16,7 +16,7 @@ from statistics import fmean
 from typing import NamedTuple
 
 from halo_forge.comparison.build import paired
-from halo_forge.experiments.rounds import in_rounds
+from halo_forge.experiments.rounds import Budget, Reached, Turn, in_rounds
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.runs.session.time_limit import Deadline
@@ -101,12 +101,12 @@ def one_suite(pair: list[dict[str, Answer]], at_once: int, draw: random.Random) 
         fast[f"{salt}{name}"], slow[f"{salt}{name}"] = first, second._replace(seconds=3 * second.seconds)
     models, clock = {"fast": Model(fast, at_once), "slow": Model(slow, at_once)}, Clock(400 * draw.choice(TIMES))
 
-    def advance(name: str, target: int, seconds: float) -> tuple[int, int] | None:
+    def advance(name: str, turn: Turn) -> Reached | None:
         model, before = models[name], len(models[name].ended)
-        clock.now += model.run(seconds, target)
-        return None if len(model.ended) == len(fast) else (len(model.counted()), len(model.ended) - before)
+        clock.now += model.run(turn.seconds, turn.answers)
+        return None if len(model.ended) == len(fast) else Reached(len(model.counted()), len(model.ended) - before)
 
-    in_rounds(draw.sample(list(models), 2), clock, advance, clock=lambda: clock.now)
+    in_rounds(draw.sample(list(models), 2), Budget(clock), advance, clock=lambda: clock.now)
     counts = {
         name: {key: ProblemCount(n=1, c=int(passed)) for key, passed in model.counted().items()}
         for name, model in models.items()

@@ -135,6 +135,10 @@ class GenerationStopped(EngineError):
     user_error: UserError | None = None  # what the run raises after that, if the cause is a mistake such as a wrong key
 
 
+class OutOfMoney(GenerationStopped):
+    """The spending limit is reached."""
+
+
 class NeedsNewRun(EngineError):
     """Generating failed for a reason that resuming cannot remove. The message says how to start over."""
 

@@ -1,11 +1,13 @@
-"""Runs the cells of a suite, whole or for one round of its time, and records which are complete."""
+"""Runs the cells of a suite, whole or for one round, and records how each is doing and which are complete."""
 
 from __future__ import annotations
 
 import contextlib
 import hashlib
+import math
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -15,27 +17,31 @@ from halo_forge.errors import (
     Cancelled,
     EngineError,
     HaloForgeError,
+    OutOfMoney,
     ResultFileError,
     pluralise,
     stop_if_cancelled,
 )
 from halo_forge.experiments.check import CheckedRuns
 from halo_forge.experiments.contenders import SampledModel
+from halo_forge.experiments.rounds import Budget, Reached, Turn
 from halo_forge.experiments.stage_spec import RoundSpec
+from halo_forge.experiments.state_log import StateLog
 from halo_forge.experiments.suite_file import Suite
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.registry import SERVER
+from halo_forge.results.caveats.missing_work import NO_TIME_FOR_A_SCORE
 from halo_forge.results.reading.find import load_results
 from halo_forge.results.revisions import has_other_revision, other_revision
 from halo_forge.results.schema import Result
-from halo_forge.runs.session.costs import remaining_limit
+from halo_forge.runs.session.costs import remaining_limit, spent_by
 from halo_forge.runs.session.outputs import write_file
 from halo_forge.runs.session.publish import track_result
 from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.updating import UpdateSpec
 from halo_forge.store import RunFiles
-from halo_forge.store.order import MIN_PROBLEMS
+from halo_forge.store.suite import Status
 from halo_forge.types.events import (
     Event,
     Finished,
@@ -49,7 +55,36 @@ from halo_forge.types.events import (
 
 Cell = tuple[str, str]  # a model and a benchmark
 _INSTANT_S = 0.001  # a run without any time still reports what it has
-NO_TIME_FOR_A_SCORE = f"--max-time is over before its first {MIN_PROBLEMS} answers, which a score needs"
+_PUT_BACK = "a first score would take too much of what is left, so the others go first"
+
+
+@dataclass(slots=True)
+class _Observed:
+    """What the events of the latest run have shown.
+
+    Attributes:
+        has_share: whether the run has only a share of the money that is left.
+        generated: the counts in its progress.
+        working_s: the seconds of each try.
+        stopped_by: the error that has ended its generating.
+    """
+
+    has_share: bool = False
+    generated: set[int] = field(default_factory=set)
+    working_s: dict[int, float] = field(default_factory=dict)
+    stopped_by: Exception | None = None
+
+    def add(self, event: Event) -> None:
+        if isinstance(event, Progress):
+            self.working_s[event.try_number] = event.elapsed_s or 0.0
+            if event.try_number == 1 and event.generated is not None:
+                self.generated.add(event.generated)
+        elif isinstance(event, Note) and event.cause is not None:
+            self.stopped_by = event.cause
+
+    @property
+    def has_spent_share(self) -> bool:
+        return self.has_share and isinstance(self.stopped_by, OutOfMoney)
 
 
 class Cells:
@@ -60,6 +95,7 @@ class Cells:
         suite: Suite,
         specs: Mapping[Cell, RunSpec],
         checked: CheckedRuns,
+        log: StateLog,
         listener: Listener,
         cancel: threading.Event,
     ) -> None:
@@ -67,7 +103,8 @@ class Cells:
         self._models: dict[Cell, SampledModel] = {}
         self._results: dict[Cell, Result] = {}
         self._failures: dict[Cell, str] = {}
-        self._generated: set[int] = set()  # the counts in the progress of the latest run
+        self._totals: dict[Cell, int] = {}  # the samples of each whole run
+        self._log, self._observed = log, _Observed()
 
     def keep(self, cell: Cell) -> bool:
         """Take a cell's stored result, if that is complete. Verdicts of another judge are replaced first."""
@@ -82,15 +119,25 @@ class Cells:
         self._listener(Note(f"{self._heading(cell)}: complete{_unchecked_server_remark(stored)}"))
         track_result(stored, self._specs[cell].track, self._listener, self._cancel)  # a tracker may have failed
         self._results[cell] = stored
+        self._note_turn(cell, stored, Status.DONE)
         return True
 
-    def run(self, cell: Cell, **changes: Any) -> Result | None:
-        """Run a cell, with other settings for one round. Returns its result, unless it has failed."""
+    def run(self, cell: Cell, dollars: float | None = None, **changes: Any) -> Result | None:
+        """Run a cell. For one round, it has other settings, and may spend only some `dollars`.
+
+        Returns its result, unless it has failed.
+        """
         stop_if_cancelled(self._cancel)
-        spec, goal = self._specs[cell], f", up to answer {changes['answers']}" if changes else ""
-        self._listener(Note(self._heading(cell) + goal))
+        spec, answers = self._specs[cell], changes.get("answers")
+        self._listener(Note(self._heading(cell) + ("" if answers is None else f", up to answer {answers}")))
+        self._log.update(goal=answers)
+        self._log.set_status(cell, Status.RUNNING)
+
         model = self._models[cell] = self._models.get(cell) or self._model(cell)
-        model.max_cost, self._generated = remaining_limit(spec, self._suite.max_cost, self._specs.values()), set()
+        model.max_cost = remaining_limit(spec, self._suite.max_cost, self._specs.values())
+        self._observed = seen = _Observed()
+        if dollars is not None and (share := self._spent(cell) + dollars) < (model.max_cost or 0):
+            model.max_cost, seen.has_share = share, True
 
         try:
             result = model.run(**changes)
@@ -100,11 +147,15 @@ class Cells:
             self._fail(cell, str(error))
             return None
 
+        is_paused = result.ended_at_time_limit or seen.has_spent_share or (answers is not None and not seen.stopped_by)
+        self._note_turn(
+            cell, result, Status.WAITING if result.total_missing or result.ended_at_time_limit else Status.DONE
+        )
         self._results.pop(cell, None)
         if result.total and (result.beginning or result.ended_at_time_limit or not result.total_missing):
             self._results[cell] = result
-        if result.total_missing and not result.ended_at_time_limit:
-            self._fail(cell, f"{pluralise(result.total_missing, 'sample is', 'samples are')} missing")
+        if result.total_missing and not is_paused:
+            self._fail(cell, f"{pluralise(result.total_missing, 'sample is', 'samples are')} missing", seen.stopped_by)
             return None
         is_whole = not (result.total_missing or result.total_unscored or result.ended_at_time_limit)
         if result.total and is_whole:  # a shard may have no problem
@@ -113,14 +164,40 @@ class Cells:
             self._fail(cell, _not_judged(result))
         return result
 
-    def advance(self, cell: Cell, answers: int, seconds: float) -> tuple[int, int] | None:
+    def advance(self, cell: Cell, turn: Turn) -> Reached | None:
         """Run a cell for one round; see `in_rounds`."""
-        allowed = Deadline(seconds)
-        result = self.run(cell, answers=answers, max_time=max(seconds, _INSTANT_S))
-        if result is None or not result.ended_at_time_limit or not (result.missing or allowed.has_passed()):
+        allowed, total = Deadline(turn.seconds), self._totals.get(cell, math.inf)
+        changes: dict[str, Any] = {"answers": min(turn.answers, total)}
+        if turn.seconds is not None:
+            changes["max_time"] = max(turn.seconds, _INSTANT_S)
+        elif turn.answers >= total:
+            changes = {}  # a whole run asks for a problem's samples together, and so pays for fewer prompts
+        if (result := self.run(cell, turn.dollars, **changes)) is None:
             return None
-        reached = max(result.samples.total, 0 if allowed.has_passed() else answers)  # some may have no verdict
-        return reached, max(self._generated, default=0) - min(self._generated, default=0)
+
+        seen = self._observed
+        is_cut_short = seen.has_spent_share or allowed.has_passed()
+        if not (result.missing or (is_cut_short and (result.total_missing or result.ended_at_time_limit))):
+            return None
+        answers = max(result.samples.total, 0 if is_cut_short else turn.answers)  # some may have no verdict
+        new = max(seen.generated, default=0) - min(seen.generated, default=0)
+        paid_for = max([answers, *seen.generated])
+        price = self._spent(cell) / paid_for if paid_for else (turn.dollars or 0.0) * seen.has_spent_share
+        return Reached(answers, new, sum(seen.working_s.values()), price)
+
+    def put_back(self, cell: Cell) -> None:
+        self._listener(Note(f"{title_of(*cell)}: {_PUT_BACK}"))
+        self._log.set_status(cell, Status.WAITING, _PUT_BACK)
+
+    def budget(self, cells: Iterable[Cell], deadline: Deadline) -> Budget:
+        """What these cells share."""
+        if (limit := self._suite.max_cost) is None:
+            return Budget(deadline)
+        paid = [cell for cell in cells if self._specs[cell].max_cost is not None]
+        return Budget(deadline, paid, lambda: max(0.0, limit - sum(map(self._spent, self._specs))))
+
+    def _spent(self, cell: Cell) -> float:
+        return spent_by(self._specs[cell]).total
 
     def stored_answers(self, cell: Cell) -> int:
         """How many answers a cell's earlier result counts."""
@@ -136,6 +213,8 @@ class Cells:
                 self._fail(cell, NO_TIME_FOR_A_SCORE)
             elif result is not None and result.total_unscored:
                 self._fail(cell, _not_judged(result))
+            else:
+                self._log.set_status(cell, Status.DONE)
         results = {cell: self._results[cell] for cell in self._specs if cell in self._results}
         for benchmark in {name for _, name in results}:
             stopped = stopped_early([result for (_, name), result in results.items() if name == benchmark])
@@ -155,9 +234,11 @@ class Cells:
         forward = without_events(self._listener, Planned, Finished)
 
         def listen(event: Event) -> None:
-            if isinstance(event, Progress) and event.try_number == 1 and event.generated is not None:
-                self._generated.add(event.generated)
-            if isinstance(event, Note) and self._suite.max_seconds is not None:  # each round would repeat them
+            self._observed.add(event)
+            self._log.follow(cell, event)
+            if isinstance(event, Note) and event.cause is not None and self._observed.has_spent_share:
+                return  # only its turn has ended
+            if isinstance(event, Note):  # each round would repeat them
                 if (key := event.kind if event.kind is NoteKind.RESUMING else event.text) in shown:
                     return
                 shown.add(key)
@@ -165,8 +246,18 @@ class Cells:
 
         return SampledModel(title, spec, listen, self._cancel, self._checked.earlier[title], (), kind=kind)
 
-    def _fail(self, cell: Cell, why: str) -> None:
+    def _note_turn(self, cell: Cell, result: Result, status: Status) -> None:
+        counted = result.samples.total + result.unscored
+        self._totals[cell] = counted + result.missing
+        name = result.model if result.model and self._suite.is_named_by_server(cell[0]) else cell[0]
+        judged = counted + (result.beginning.kept if result.beginning else 0)
+        self._log.set_status(cell, status, model=name, judged=judged, total=self._totals[cell])
+        if self._suite.max_cost is not None:
+            self._log.update(spent=sum(map(self._spent, self._specs)))
+
+    def _fail(self, cell: Cell, why: str, cause: Exception | None = None) -> None:
         self._failures[cell] = why
+        self._log.set_status(cell, Status.FAILED, str(cause or why))
         self._listener(Note(f"{title_of(*cell)} failed: {why}", alarming=True))
 
     def _heading(self, cell: Cell) -> str:

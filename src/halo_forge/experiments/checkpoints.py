@@ -67,6 +67,7 @@ def measure_curve(suite: Suite, listener: Listener, cancel: threading.Event) -> 
     failures = [f"{model} failed: {why}" for (model, _), why in measured.failures.items()]
     failures += (f"{name} has to be judged again" for name in comparison.to_judge_again)  # a deleted checkpoint
     comparison = replace(comparison, remarks=(*failures, *comparison.remarks), is_baseline_chosen=True)
+    comparison = replace(comparison, absent=measured.table.absent)
     if page is not None:
         write_comparison_page(page, comparison, listener)
     return comparison, failures

@@ -21,7 +21,7 @@ class StageSpec(RunSpec, frozen=True):
 
 
 class RoundSpec(RunSpec, frozen=True):
-    """A run of a suite, for one round of its time: it generates only the first `answers` of its order."""
+    """A run of a suite, for one round of its time or money: it generates only the first `answers` of its order."""
 
     answers: int | None = None
 

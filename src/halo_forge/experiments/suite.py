@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
+import os
 import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -17,6 +18,7 @@ from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard, leaderboard
+from halo_forge.comparison.absent import with_absent
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.errors import (
     ModelError,
@@ -24,11 +26,13 @@ from halo_forge.errors import (
     SuiteFailed,
     pluralise,
 )
-from halo_forge.experiments.cells import NO_TIME_FOR_A_SCORE, Cell, Cells, complete_line, title_of
+from halo_forge.experiments.cells import Cell, Cells, complete_line, title_of
 from halo_forge.experiments.check import CheckedRuns, CheckRequest, check_in_child
 from halo_forge.experiments.rounds import in_rounds
+from halo_forge.experiments.state_log import StateLog
 from halo_forge.experiments.suite_file import Suite, within
 from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
+from halo_forge.results.caveats.missing_work import NO_TIME_FOR_A_SCORE
 from halo_forge.results.reading.companion_files import has_its_verdicts
 from halo_forge.results.reading.find import load_results, unfinished_run
 from halo_forge.results.revisions import has_other_revision, outdated_prompt_revision
@@ -51,6 +55,7 @@ from halo_forge.store.identity import started_run
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, head_matches, set_aside
 from halo_forge.store.record import RunRecord
+from halo_forge.store.suite import CellState, StoredSuite, state_output
 from halo_forge.types.events import Listener, Planned, waiting
 from halo_forge.types.plan import DryRun
 from halo_forge.version import __version__
@@ -61,7 +66,8 @@ class SuiteResult:
     """What a suite has measured.
 
     Attributes:
-        table: one row per model and one column per benchmark. Its remarks list the `failures`.
+        table: one row per model and one column per benchmark. Its remarks list the `failures`, and `absent` has the
+            cells without a score.
         results: keyed by (model name, benchmark name). A server without a model name is keyed by its address.
         failures: with the same keys, why a cell has failed, or has samples that could not be judged.
     """
@@ -88,26 +94,20 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
     deadline = Deadline(suite.max_seconds)
     specs = _with_common_prompts(suite.specs(), listener, former)
     page = declare_files(suite, specs)
-    checked = _check(suite, specs, listener, cancel, dry_run=False)
-    announce_shared_keys((spec for cell, spec in specs.items() if checked.kept[title_of(*cell)] is None), listener)
-    if checked.plan.completion_tokens != 0:
-        listener(Planned(checked.plan))
-    if suite.fresh:  # all at once, since a suite that stops is resumed without --fresh
-        if any(is_locked(RunFiles.of(Path(str(spec.output))).run) for spec in specs.values()):
-            raise ResultFileError(f"another process is writing {suite.folder}; wait for it or choose another --output")
-        specs = {cell: start_over(spec) for cell, spec in specs.items()}
-        for output in (output for result_file in former for output in run_outputs(result_file)):
-            set_aside(output.path)
+    with StateLog(suite.folder, _first_states(suite, specs), deadline.seconds_left, suite.max_cost) as log:
+        with log.checking():
+            checked = _check(suite, specs, listener, cancel, dry_run=False)
+            to_run = (spec for cell, spec in specs.items() if checked.kept[title_of(*cell)] is None)
+            announce_shared_keys(to_run, listener)
+            if checked.plan.completion_tokens != 0:
+                listener(Planned(checked.plan))
+            if suite.fresh:
+                specs = _started_over(suite, specs, former)
 
-    cells = Cells(suite, specs, checked, listener, cancel)
-    if suite.max_seconds is None:
-        for cell in specs:
-            if not cells.keep(cell):
-                cells.run(cell)
-    else:
-        unfinished = [cell for cell in specs if not cells.keep(cell)]
-        in_rounds(unfinished, deadline, cells.advance, min(map(cells.stored_answers, unfinished), default=0))
-    results, failures = cells.outcome()
+        cells = Cells(suite, specs, checked, log, listener, cancel)
+        _run_cells(cells, list(specs), deadline)
+        results, failures = cells.outcome()
+        log.update(has_ended=True)
 
     if not results:
         advice = "fix the causes above, and run the same command again" if failures else "its shard has no problem left"
@@ -119,9 +119,39 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
     empty = (f"{title_of(*cell)}: its shard has no problem left" for cell in specs if cell not in results | failures)
     spent = () if suite.max_cost is None else (total_text(suite.max_cost, specs.values()),)
     table = replace(table, remarks=(*failed, *empty, *spent, *table.remarks))
+    table = with_absent(table, [StoredSuite(suite.folder, log.state, is_running=False)])
     if page is not None:
         write_comparison_page(page, table, listener)
     return SuiteResult(table, results, failures)
+
+
+def _first_states(suite: Suite, specs: Mapping[Cell, RunSpec]) -> dict[Cell, CellState]:
+    return {cell: CellState(*cell, os.path.relpath(str(spec.output), suite.folder)) for cell, spec in specs.items()}
+
+
+def _started_over(suite: Suite, specs: Mapping[Cell, RunSpec], former: Sequence[Path]) -> dict[Cell, RunSpec]:
+    """Apply ``--fresh`` to all runs at once, since a suite that stops is resumed without it."""
+    if any(is_locked(RunFiles.of(Path(str(spec.output))).run) for spec in specs.values()):
+        raise ResultFileError(f"another process is writing {suite.folder}; wait for it or choose another --output")
+    started_over = {cell: start_over(spec) for cell, spec in specs.items()}
+    for output in (output for result_file in former for output in run_outputs(result_file)):
+        set_aside(output.path)
+    return started_over
+
+
+def _run_cells(cells: Cells, keys: Sequence[Cell], deadline: Deadline) -> None:
+    """Run the cells that share a limit in rounds, and each other one whole."""
+    budget = cells.budget(keys, deadline)
+    sharing = keys if deadline.seconds_left is not None else budget.paid if len(budget.paid) > 1 else ()
+    unfinished = []
+    for cell in keys:
+        if cells.keep(cell):
+            continue
+        if cell in sharing:
+            unfinished.append(cell)
+        else:
+            cells.run(cell)
+    in_rounds(unfinished, budget, cells.advance, min(map(cells.stored_answers, unfinished), default=0), cells.put_back)
 
 
 def _with_common_prompts(
@@ -154,7 +184,10 @@ def declare_files(suite: Suite, specs: Mapping[Cell, RunSpec]) -> Path | None:
     """Check the files of all cells together, since one may read what another writes. Returns the report's path."""
     page = page_output(suite.shared.get("html"), suite.folder.name, creates=suite.folder)
     reads = [suite.origin] if suite.origin else []
-    writes = [Output(suite.folder / COMPLETE_CELLS_FILE, head_matches(rb"\A[0-9a-f]{64}\n"))]
+    writes = [
+        Output(suite.folder / COMPLETE_CELLS_FILE, head_matches(rb"\A[0-9a-f]{64}\n")),
+        state_output(suite.folder),
+    ]
     for spec in specs.values():
         reads += spec.inputs
         writes += run_outputs(Path(str(spec.output)))

@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 
-from halo_forge.errors import GenerationStopped
+from halo_forge.errors import GenerationStopped, OutOfMoney
 from halo_forge.types import Prices
 from halo_forge.types.figures import ONLY_STATED_COSTS
 from halo_forge.types.usage import NO_TOKENS, Charge, Spent, Usage
@@ -216,7 +216,7 @@ class Spending:
             f"${usd:,.2f}" if usd >= 1 else f"${round(usd, 4):g}" for usd in (self.spent.total, self.spent.estimated)
         )
         part = f", of which {estimated} is estimated for requests without counts" if self.spent.estimated else ""
-        return GenerationStopped(f"the spending limit is reached, after {total} for this run{part}; raise --max-cost")
+        return OutOfMoney(f"the spending limit is reached, after {total} for this run{part}; raise --max-cost")
 
 
 def spending_of(engine: object) -> Spending | None:

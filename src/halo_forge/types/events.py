@@ -35,11 +35,15 @@ class NoteKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """A one-line message for the user. `alarming` marks a warning that must not be overlooked."""
+    """A one-line message for the user. `alarming` marks a warning that must not be overlooked.
+
+    If the note says that generating has stopped early, `cause` is the error.
+    """
 
     text: str
     alarming: bool = False
     kind: NoteKind | None = field(default=None, compare=False, repr=False)
+    cause: Exception | None = field(default=None, compare=False, repr=False)
 
     @classmethod
     def warning(cls, sentence: str) -> Note:

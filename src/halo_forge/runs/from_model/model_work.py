@@ -83,7 +83,8 @@ class ModelWork(RunWork):
         settings = judging.added_to(replace(request.settings(), model=model.identity()))
         requested, changes = _compared_with_stored(model, request.stored_settings(settings, judging.problems))
         judgeable = {problem.id for problem in problems.problems if problem.fault is None}
-        order = SampleOrder.of(judgeable, spec.samples_each, shares_prompts=spec.max_time is None)
+        may_end_early = spec.max_time is not None or spec.first_answers is not None
+        order = SampleOrder.of(judgeable, spec.samples_each, shares_prompts=not may_end_early)
         return cls(
             judging=judging,
             settings=replace(settings, shard=request.chosen.shard_settings),

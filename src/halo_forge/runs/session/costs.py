@@ -64,12 +64,12 @@ def remaining_limit(spec: RunSpec, shared_limit: float | None, all_specs: Iterab
     """The limit of one of a command's runs, after what the others have spent."""
     if shared_limit is None or spec.max_cost is None:
         return spec.max_cost
-    spent = sum(_spent(other).total for other in all_specs if other.output != spec.output)
+    spent = sum(spent_by(other).total for other in all_specs if other.output != spec.output)
     return min(spec.max_cost, max(0.0, shared_limit - spent))
 
 
 def total_text(shared_limit: float, specs: Iterable[RunSpec]) -> str:
-    runs = list(map(_spent, specs))
+    runs = list(map(spent_by, specs))
     spent = format_dollars(sum(run.known for run in runs), cents_from=1)
     if estimated := sum(run.estimated for run in runs):
         spent += f" and an estimated {format_dollars(estimated, cents_from=1)}"
@@ -84,7 +84,7 @@ def with_spending(result: Result, files: RunFiles, prices: Prices | None) -> Res
     return result.model_copy(update={"spending": spending})
 
 
-def _spent(spec: RunSpec) -> Spent:
+def spent_by(spec: RunSpec) -> Spent:
     files = RunFiles.of(Path(str(spec.output)))
     with store_errors(files.result):
         return Spent() if spec.max_cost is None else read_spent(files, spec.prices)

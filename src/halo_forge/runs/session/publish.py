@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
+from halo_forge._util.processes.remote import to_picklable_error
 from halo_forge.errors import HOW_TO_RESUME, EngineError, NeedsNewRun, ResultFileError, StoreError, pluralise
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
@@ -93,10 +94,11 @@ def deliver(
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
         origin = f"the stored verdicts come from {describe_judges(result)}"
         listener(Note(f"note: {origin}; {how_to_judge_again(result, ())}"))
+    cause = None if failure is None else to_picklable_error(failure)  # the listener may be in another process
     if isinstance(failure, NeedsNewRun):
-        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}", kind=NoteKind.NEEDS_NEW_RUN))
+        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}", kind=NoteKind.NEEDS_NEW_RUN, cause=cause))
     elif failure is not None:
-        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}; {advice}", kind=NoteKind.STOPPED_EARLY))
+        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}; {advice}", kind=NoteKind.STOPPED_EARLY, cause=cause))
     if result.total_unscored:
         scope = result.scope({problem.id for problem in problems.problems})
         stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))
