@@ -22,11 +22,15 @@ _REWRITE_FACTOR = 4  # times the size at the last rewrite, so that all writes to
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """How a session is doing. `times` runs from the start of its generating until now."""
+    """How a session is doing. `times` runs from the start of its generating until now.
+
+    `outage_s` is for how long every request to its server has failed.
+    """
 
     times: Times
     tokens_per_second: float | None = None
     seconds_left: Seconds | None = None
+    outage_s: Seconds | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +87,8 @@ class RunningLog:
         self.stopped = dict(self._state.answers)
 
     def add(self, changes: Changes, pace: Pace) -> None:
-        if not (changes.grown or changes.ended):
+        has_outage = any(one is not None and one.outage_s is not None for one in (pace, self._state.pace))
+        if not (changes.grown or changes.ended or has_outage):
             return
         line = RunningLine(pace, tuple(changes.grown), tuple(changes.ended))
         self._state.add(line)

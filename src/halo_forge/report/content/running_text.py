@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 
 from halo_forge.errors import pluralise
 from halo_forge.report.content.numbers import format_seconds
 from halo_forge.store.running import Pace
+from halo_forge.types.events import with_elapsed_time
 from halo_forge.types.running import AnswerProgress
+
+STALL_S = 10.0  # without a new token, after which the last speed no longer holds
 
 
 def format_clock(seconds: float) -> str:
@@ -42,11 +46,15 @@ def writing_summary(answers: Sequence[AnswerProgress]) -> str:
 
 
 def pace_text(pace: Pace) -> str:
-    """A running session's time, speed and time left, as its last stored line has them."""
-    started, now = pace.times.generation_started_at or 0.0, pace.times.generated_at or 0.0
-    parts = [f"{format_clock(now - started)} elapsed"]
-    if pace.tokens_per_second is not None:
-        parts.append(format_speed(pace.tokens_per_second))
-    if pace.seconds_left is not None:
-        parts.append(format_time_left(pace.seconds_left))
+    """A running session's time, speed and time left, as its last stored line has them. They end with its progress."""
+    started, stored_at = pace.times.generation_started_at or 0.0, pace.times.generated_at or 0.0
+    silent_s = time.time() - stored_at if stored_at else 0.0
+    parts = [f"{format_clock(stored_at + silent_s - started)} elapsed"]
+    if pace.outage_s is not None:
+        parts.append(with_elapsed_time("waiting for the server", pace.outage_s))
+    elif silent_s > STALL_S:
+        parts.append(f"no new token for {format_clock(silent_s)}")
+    else:
+        parts += [] if pace.tokens_per_second is None else [format_speed(pace.tokens_per_second)]
+        parts += [] if pace.seconds_left is None else [format_time_left(pace.seconds_left)]
     return " · ".join(parts)

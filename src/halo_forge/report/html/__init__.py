@@ -2,6 +2,7 @@
 
 - `build`: the page's content, from a `Comparison` (of one or several results) and their stored samples
 - `leaderboard`: the content for several models on several benchmarks
+- `absent`: what a page adds for the models without a score
 - `raft`: the same for a RAFT run; such a page has no list of samples
 - `runs`: the list of runs, for `halo-forge view`, which serves the same pages without the texts of the samples
 - `episodes`: an agent's sections, and its episodes as data
@@ -23,6 +24,7 @@ import base64
 import functools
 import hashlib
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from importlib import resources
 
 import jinja2
@@ -31,8 +33,10 @@ from markupsafe import Markup
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.report.content.common_part import reading_common_part
 from halo_forge.report.content.comparison_text import Cell, without_empty_columns
 from halo_forge.report.escaping import printable
+from halo_forge.report.html.absent import with_absent_models
 from halo_forge.report.html.build import Content, build
 from halo_forge.report.html.charts import colour
 from halo_forge.report.html.leaderboard import leaderboard_content
@@ -41,15 +45,18 @@ from halo_forge.report.html.raft import raft_content
 from halo_forge.report.html.runs import Baseline, ListedRun, runs_content
 from halo_forge.results.raft_run import RaftRun
 from halo_forge.results.reading.companion_files import ResultEvidence, evidence_of, joined_evidence
+from halo_forge.results.reading.unfinished import is_running
 from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject
 from halo_forge.types.caveat_kinds import Severity
 from halo_forge.version import __version__
 
+_POLLING_SCRIPTS = ("refresh", "suite", "writing", "poll")
 _SCRIPTS = (
     *("theme", "text", "highlight", "markdown", "diff", "data", "filters", "links"),
-    *("episode", "steps", "detail", "episode_table", "list", "sort", "refresh", "writing", "follow", "start"),
+    *("episode", "steps", "detail", "episode_table", "list", "sort", *_POLLING_SCRIPTS, "follow", "start"),
 )
+_WAITING_SCRIPTS = ("theme", "text", "sort", *_POLLING_SCRIPTS, "waiting")
 _RUN_LIST_SCRIPTS = ("theme", "sort", "refresh", "runs")
 
 
@@ -57,6 +64,7 @@ def evidences_of(
     comparison: Comparison | Leaderboard, read: Callable[[Result], ResultEvidence] = evidence_of
 ) -> list[ResultEvidence]:
     """The stored samples and problems for each row of a report. `read` returns those of one result."""
+    read = reading_common_part(comparison, read)
     if isinstance(comparison, Leaderboard):
         return [joined_evidence(comparison.results(model), read) for model in comparison.models]
     return [read(row.result) for row in comparison.rows]
@@ -84,8 +92,15 @@ def to_served_html(
         baseline: ``None`` if the page has only one model.
     """
     content = _content(comparison, evidences, ())
+    if all(is_running(one) and not one.total for one in comparison.named_results.values()):
+        content = replace(content, subline="No answer has been judged yet.")
     index = page_index(comparison, evidences)
     return _page(content, _SCRIPTS, {**index, "server": server()}, is_served=True, has_list=has_list, baseline=baseline)
+
+
+def waiting_to_html(folder: str, headline: str) -> bytes:
+    """The served page of a folder in which no run has a score. It shows the work in progress."""
+    return _page(Content(folder, headline), _WAITING_SCRIPTS, is_served=True, has_list=True)
 
 
 def runs_to_html(folder: str, runs: Sequence[ListedRun], pause_s: float) -> bytes:
@@ -100,8 +115,8 @@ def raft_to_html(run: RaftRun) -> bytes:
 
 def _content(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
     if isinstance(comparison, Leaderboard):
-        return leaderboard_content(comparison, evidences, cuts)
-    return build(comparison, evidences, cuts)
+        return with_absent_models(leaderboard_content(comparison, evidences, cuts), comparison)
+    return with_absent_models(build(comparison, evidences, cuts), comparison)
 
 
 def _page(
@@ -116,7 +131,7 @@ def _page(
     pause_s: float | None = None,
 ) -> bytes:
     """The complete HTML file. Without an `index`, the page has no list of samples."""
-    style = _read_asset("style.css")
+    style = _read_asset("style.css") + _read_asset("suite.css")
     sources = "\n".join(_read_asset("app", f"{name}.js") for name in scripts)
     script = f'"use strict";\n(() => {{\n{sources}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
     text = _template().render(

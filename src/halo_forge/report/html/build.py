@@ -82,6 +82,7 @@ class Content:
         choices: the sentences on what the models cost.
         scores, score_titles: the lines with bars, and the titles of their names and their scores.
         summary: the full table, which is folded below the bars.
+        absent: the name of each model without a score, with the reason.
         method: how the ranking was tested. A page that has it folds its notes.
         verdicts: (direction, sentence) pairs for the findings that neither the headline nor the summary states.
         runs: the table of a page that lists runs.
@@ -104,6 +105,7 @@ class Content:
     choices: Sequence[str] = ()
     scores: Sequence[ScoreLine] = ()
     score_titles: tuple[str, str] = ("measure", "rate")
+    absent: Sequence[tuple[str, str]] = ()
     method: str = ""
     runs: Table = ()
     tiles: Sequence[tuple[str, Cell]] = ()

@@ -18,18 +18,25 @@ from halo_forge.results.other_tools.trials import lost_trials
 from halo_forge.results.raft_run import RaftRun
 from halo_forge.results.reading.unfinished import is_running
 from halo_forge.results.schema import Result
+from halo_forge.store.suite import CellState, Status
 
 _COLUMNS = ("run", "pass@1", "state", "model", "problems", "last change")
-_CHECKBOX = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Compare {0}" data-role="tick {0}">')
+_CHECKBOX = Markup(
+    '<input type="checkbox" name="run" value="{0}" autocomplete="off" aria-label="Compare {0}" data-role="tick {0}">'
+)
 
 
 @dataclass(frozen=True, slots=True)
 class ListedRun:
-    """A row of the list. `changed_at` is a Unix time. `content` is an error message if the run can't be read."""
+    """A row of the list. `changed_at` is a Unix time. `content` is an error message if the run can't be read.
+
+    `in_suite` is the run's state in its suite, if that tells more than its files.
+    """
 
     name: str
     changed_at: float | None
     content: Result | RaftRun | str
+    in_suite: CellState | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +56,11 @@ class Baseline:
 def page_address(*names: str) -> str:
     """The relative address of the page of some runs. The first is the baseline."""
     return f"page?{urlencode({'run': names}, doseq=True, errors='surrogateescape')}"
+
+
+def folder_address(name: str) -> str:
+    """The relative address of the page of a suite's folder."""
+    return f"page?{urlencode({'folder': name}, errors='surrogateescape')}"
 
 
 def runs_content(folder: str, runs: Sequence[ListedRun]) -> Content:
@@ -80,10 +92,16 @@ def _row(run: ListedRun) -> dict[str, str | Cell]:
         "run": _CHECKBOX.format(printable(run.name)) + link,
         "model": Cell(result.model or "", "as an agent" if result.agent else ""),
         "problems": Cell(result.run_record.problems.name or "", pluralise(result.total or 0, "problem")),
-        "state": _state(result),
+        "state": _state(result) if run.in_suite is None else _state_in_suite(run.in_suite),
         "pass@1": _rate(result),
         "last change": changed,
     }
+
+
+def _state_in_suite(cell: CellState) -> Cell:
+    if cell.status in (Status.FAILING, Status.FAILED):
+        return Cell(cell.status, "; ".join(cell.messages), "worse")
+    return Cell(cell.status, "" if cell.total is None else f"{cell.judged} of {cell.total} judged", "leading")
 
 
 def _state(result: Result) -> Cell:

@@ -18,6 +18,7 @@ from halo_forge.results.other_tools import harbor
 from halo_forge.results.reading.companion_files import files_of_result
 from halo_forge.results.reading.unfinished import files_of_run
 from halo_forge.results.result_file import looks_like_result
+from halo_forge.store.suite import STATE_FILE, StoredSuite, read_suite_in
 
 RAFT_SUMMARY = "summary.json"
 
@@ -41,6 +42,8 @@ class Catalogue:
         self.is_one_run = not os.path.isdir(real)
         self.folder = real.parent if self.is_one_run else real
         self._paths: dict[str, Path] = {}
+        self._former_names: set[str] = set()
+        self._suite_folders: list[Path] = []
         if not self.is_one_run:
             return
         files = files_of_run(real)
@@ -55,18 +58,33 @@ class Catalogue:
     def names(self) -> list[str]:
         """The names of the runs that currently exist."""
         if not self.is_one_run:
-            results = (path for file in islice(self._files(), _MAX_FILES) for path in self._results_in(file))
-            self._paths = {path.relative_to(self.folder).as_posix(): path for path in results}
+            files = list(islice(self._files(), _MAX_FILES))
+            self._suite_folders = [file.parent for file in files if file.name == STATE_FILE]
+            results = (path for file in files if file.name != STATE_FILE for path in self._results_in(file))
+            self._former_names.update(self._paths)
+            self._paths = {self.name_of(path): path for path in results}
         return [name for name, path in self._paths.items() if self._has_only_safe_files(path)]
 
     def path(self, name: str) -> Path | None:
         """The result file of a run, which may not exist yet; ``None`` if there is no run of this name."""
-        if name not in self._paths:
-            self.names()  # rescan the folder, because the run may be new
+        if name not in self._paths or not os.path.exists(harbor.stored_at(self._paths[name])):
+            self.names()  # rescan the folder, because the run may be new or gone
         path = self._paths.get(name)
         if path is not None and not path.exists() and (files := files_of_run(path)) is not None:
             path = files.result  # only the finished run shows whether its name ends in ".json"
         return path if path is not None and self._has_only_safe_files(path) else None
+
+    def name_of(self, result: Path) -> str:
+        return result.relative_to(self.folder).as_posix()
+
+    def was_removed(self, name: str) -> bool:
+        """Whether a run of this name has been in the folder, and is no longer."""
+        return name in self._former_names and name not in self._paths
+
+    def suites(self, under: Path) -> list[StoredSuite]:
+        """The present state of each suite that `names` has last found in or under a folder."""
+        folders = (one for one in self._suite_folders if one.is_relative_to(under))
+        return list(filter(None, (read_suite_in(one) for one in folders if self._is_safe_file(one / STATE_FILE))))
 
     def _files(self) -> Iterator[Path]:
         for folder, subfolders, names in os.walk(self.folder):
@@ -75,7 +93,7 @@ class Catalogue:
             )
             searched = (name for name in subfolders if not name.startswith(".") and not name.endswith(".tries"))
             subfolders[:] = [] if is_deepest else sorted(searched)
-            yield from (Path(folder, name) for name in sorted(names) if not name.startswith("."))
+            yield from (Path(folder, name) for name in sorted(names) if name == STATE_FILE or not name.startswith("."))
 
     def _results_in(self, file: Path) -> list[Path]:
         if not other_tools.is_run(file):

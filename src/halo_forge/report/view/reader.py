@@ -5,12 +5,15 @@ Only outcomes and file offsets stay in memory. The texts of a problem are read a
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.problems.jsonl import StoredProblem
+from halo_forge.report.content.running_text import STALL_S
 from halo_forge.report.html.task_starts import READ_CHARS
 from halo_forge.report.view.search import SearchTerm, searched_texts
 from halo_forge.results.failure_facts import outline_of
@@ -63,9 +66,14 @@ class RunReader:
         # Cached episodes without a verdict, each with its progress at the time when it was read.
         self._unjudged: dict[SampleKey, tuple[EpisodeProgress | None, UnjudgedEpisode | None]] = {}
 
-    def results_version(self) -> object:
-        """A value that changes with the run's state and with each new verdict. No file content is read."""
+    def results_version(self, *, by_rounds: bool = False) -> object:
+        """A value that changes with the run's state and with each new verdict. No file content is read.
+
+        With `by_rounds`, the verdicts of a running run make no change until it has written its result.
+        """
         files = self._files
+        if by_rounds and self._current_state() is RunState.RUNNING:
+            return stamp_of(self._file)
         samples = [files.samples, *sorted(files.tries.glob("*.samples.jsonl"))]
         return self._current_state(), [stamp_of(path) for path in (self._file, files.pending, files.problems, *samples)]
 
@@ -73,7 +81,12 @@ class RunReader:
         """A value that changes with each new step of an episode, and as answers grow. No file content is read."""
         files = self._files
         running = [files.running, *sorted(files.tries.glob("*.running.jsonl"))]
-        return [stamp_of(path) for path in (files.steps, files.generated, *running)]
+        stamps = [stamp_of(path) for path in (files.steps, files.generated, *running)]
+
+        # A stall changes no file, so its duration counts as a change.
+        silent_s = time.time() - max((stamp[2] / 1e9 for stamp in stamps if stamp is not None), default=time.time())
+        is_stalled = self._state is RunState.RUNNING and silent_s > STALL_S
+        return stamps, is_stalled and int(silent_s)
 
     def _current_state(self) -> RunState | None:
         return None if files_of_run(self.path) is None else state_of(self._files)
@@ -234,6 +247,23 @@ class RunReader:
         """The ids of all problems that the run has, or has samples of."""
         keys = [*self._tries[0].answers, *self._unjudged]
         return {*self._problems, *(self.result().problems or {}), *(problem for problem, _ in keys)}
+
+
+def changed_at(result: Path) -> float:
+    """When a run last wrote one of its files, in Unix seconds."""
+    result = stored_at(result)
+    files = files_of_result(result)
+    paths = (result, files.run, files.samples, files.steps)
+    return max((path.stat().st_mtime for path in paths if path.exists()), default=0.0)
+
+
+def started_at(result: Path) -> float:
+    """When a run started its first sample, or else `changed_at`. File times change on copying or resuming."""
+    with suppress(OSError, ValueError), files_of_result(result).samples.open("rb") as samples:
+        times = decode_judged(samples.readline()).times
+        if (started := times.generation_started_at or times.judging_started_at) is not None:
+            return started
+    return changed_at(result)
 
 
 def _without_texts(sample: Sample) -> Sample:

@@ -24,6 +24,7 @@ from urllib.parse import parse_qs
 from halo_forge._util.http_head import LimitedHandler
 from halo_forge.errors import HaloForgeError
 from halo_forge.report.html.runs import page_address
+from halo_forge.report.view.selection import Selection
 from halo_forge.report.view.site import Site, UnknownRun
 
 HOST = "127.0.0.1"
@@ -99,7 +100,10 @@ class ViewServer(socketserver.ThreadingTCPServer):
         path, _, query = target.partition("?")
         token, slash, route = path.removeprefix("/").partition("/")
         if not hmac.compare_digest(token.encode(), self._token.encode()):
-            return _text(HTTPStatus.FORBIDDEN, "the token is wrong; open the address that halo-forge view has printed")
+            return _text(
+                HTTPStatus.FORBIDDEN,
+                "the token is wrong, and each start has a new one; open the address that halo-forge view has printed",
+            )
         if not slash:
             return _redirect(f"/{token}/")
         return self._answer(route, parse_qs(query, keep_blank_values=True, errors="surrogateescape"))
@@ -116,22 +120,28 @@ class ViewServer(socketserver.ThreadingTCPServer):
     def _route(self, route: str, query: Mapping[str, Sequence[str]]) -> _Response:
         site, runs = self._site, query.get("run", ())
         params = {name: values[0] for name, values in query.items()}
+
+        def selection() -> Selection:
+            return site.selection(runs) if runs else site.folder(params.get("folder", ""))
+
         match route:
             case "":
-                names = site.opening_runs()
-                return _redirect(page_address(*names) if names else "runs")
+                address = site.opening_address()
+                return _html(site.folder().page()) if address is None else _redirect(address)
             case "runs":
                 return _html(site.list_of_runs())
+            case "page" if "folder" in params:
+                return _html(selection().page())
             case "page":
                 return _html(site.page(runs)) if runs else _redirect("runs")
             case "compare":  # fix the order in the URL, so that it stays the same while the runs change
                 return _redirect(page_address(*site.oldest_first(runs)) if runs else "runs")
             case "changes":
-                return _json(site.selection(runs).changes(params.get("seen")))
+                return _json(selection().changes(params.get("seen"), query.get("open", ())))
             case "problem":
-                return _json(site.selection(runs).problem(params.get("id", "")))
+                return _json(selection().problem(params.get("id", "")))
             case "search":
-                return _json(site.selection(runs).search(params.get("text", "")))
+                return _json(selection().search(params.get("text", "")))
         return _text(HTTPStatus.NOT_FOUND, "there is no such page")
 
 

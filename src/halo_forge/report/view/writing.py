@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import json
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
 from halo_forge.errors import pluralise
 from halo_forge.report.content.running_text import answer_state, pace_text, writing_title
@@ -10,26 +12,40 @@ from halo_forge.results.reading.unjudged import Writing
 from halo_forge.types import JSONObject
 from halo_forge.types.running import AnswerSoFar
 
-# Each poll carries these texts. A GPU writes hundreds of answers at once.
-_MAX_ANSWERS, _MAX_CHARS = 16, 20_000
+
+class WritingRun(NamedTuple):
+    """A run of the page: its `name` in the catalogue, and the `label` of its answers, which may be empty."""
+
+    name: str
+    label: str
+    writing: Writing
+
+    def labelled(self, text: str) -> str:
+        return f"{self.label}: {text}" if self.label else text
 
 
-def writing_content(runs: Sequence[tuple[str, Writing]]) -> JSONObject:
-    """`runs` has the name of each run on the page. Answers that are being written come before those that are kept."""
-    paces = [writing.pace for _, writing in runs if writing.pace is not None]
-    shown = [(name, writing) for name, writing in runs if (writing.pace is not None) == bool(paces)]
-    answers = [(f"{name}: " if len(runs) > 1 else "", answer) for name, writing in shown for answer in writing.answers]
+def writing_content(runs: Sequence[WritingRun], opened: Collection[str]) -> JSONObject:
+    """The answers that are being written, or else those that are kept.
+
+    A GPU writes hundreds at once, so only the `opened` ones and the first have their texts.
+    """
+    paces = [run.labelled(pace_text(run.writing.pace)) for run in runs if run.writing.pace is not None]
+    shown = [run for run in runs if (run.writing.pace is not None) == bool(paces)]
+    answers = [(run, answer) for run in shown for answer in run.writing.answers]
     return {
         "title": writing_title(len(answers), is_running=bool(paces)),
-        "pace": "; ".join(map(pace_text, paces)),
-        "answers": [_answer_content(prefix, answer) for prefix, answer in answers[:_MAX_ANSWERS]],
+        "pace": "; ".join(paces),
+        "answers": [_answer_content(*one, opened, is_first=one is answers[0]) for one in answers],
     }
 
 
-def _answer_content(prefix: str, answer: AnswerSoFar) -> JSONObject:
-    text = "\n\n".join(filter(None, (answer.thought, answer.text)))
+def _answer_content(run: WritingRun, answer: AnswerSoFar, opened: Collection[str], *, is_first: bool) -> JSONObject:
+    key = json.dumps([run.name, *answer.key])
     return {
-        "name": f"{prefix}{answer.problem_id} #{answer.index}",
+        "key": key,
+        "run": run.name,
+        "problem": answer.problem_id,
+        "name": run.labelled(f"{answer.problem_id} #{answer.index}"),
         "state": f"{pluralise(answer.n_tokens, 'token')}, {answer_state(answer.progress)}",
-        "text": text if len(text) <= _MAX_CHARS else f"[…] {text[-_MAX_CHARS:]}",
+        "text": "\n\n".join(filter(None, (answer.thought, answer.text))) if is_first or key in opened else None,
     }

@@ -45,7 +45,8 @@ class Writing:
 def read_writing(stores: Iterable[StoreFollower], state: RunState | None) -> Writing:
     """`stores` follow the tries of one run, of which only one is written at a time."""
     for answers, pace in (store.read_writing() for store in stores):
-        if state is RunState.RUNNING and (running := tuple(one for one in answers if not one.is_stopped)):
+        running = tuple(one for one in answers if not one.is_stopped)
+        if state is RunState.RUNNING and (running or (pace is not None and pace.outage_s is not None)):
             return Writing(running, pace)
         if state is RunState.STOPPED and (kept := tuple(one for one in answers if one.question is not None)):
             return Writing(kept)

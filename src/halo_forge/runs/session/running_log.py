@@ -27,7 +27,7 @@ def storing(running: RunningAnswers, store: RunStore, counts: Counts) -> Iterato
     def write() -> None:
         times = Times(generation_started_at=started, generated_at=time.time(), generation_session=store.session)
         with suppress(StoreError):  # the next sample that is stored reports a full disk
-            log.add(running.changes(), Pace(times, counts.tokens_per_second, counts.seconds_left))
+            log.add(running.changes(), Pace(times, counts.tokens_per_second, counts.seconds_left, counts.outage_s()))
 
     try:
         with periodically(_STORE_EVERY_S, write):

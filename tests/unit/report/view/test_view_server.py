@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ import pytest
 import halo_forge as hf
 from halo_forge.errors import ResultFileError
 from halo_forge.report.view.catalogue import Catalogue
+from halo_forge.report.view.pauses import Pauses
 from halo_forge.report.view.site import Site
 from halo_forge.store import RunStore, Times
 from halo_forge.store.pending import PendingResult, ProblemFacts
@@ -199,6 +201,32 @@ def test_an_answer_is_shown_as_it_grows(tmp_path: Path) -> None:
     assert shown == [("1 token, thinking", "Hm."), ("2 tokens, answering", "Hm.\n\n42")]
 
 
+def test_running_answers_have_their_models_names_and_an_outage_or_a_stall_is_shown(tmp_path: Path) -> None:
+    facts = (ProblemFacts.of(Problem("p", "Do it.", Language.PYTHON)),)
+    long_ago = Times(generation_started_at=1.0, generated_at=2.0)
+    with ExitStack() as stack:
+        for name, pace in {"down": Pace(long_ago, 50.0, outage_s=65.0), "stalled": Pace(long_ago, 50.0)}.items():
+            store = stack.enter_context(RunStore.open(tmp_path / f"{name}.json", {"model": {"name": name}}))
+            store.write_pending(PendingResult({"model": {"name": name}, "samples": 1}, facts, wanted=1))
+            RunningAnswer(record := RunningAnswers(), AnswerSoFar("p", 0)).add(f"By {name}.", "")
+            stack.enter_context(closing(RunningLog(store.files.running, store.has_answer))).add(record.changes(), pace)
+
+        url, runs = stack.enter_context(viewing(tmp_path)).url, ["down.json", "stalled.json"]
+        writing = data(url, "changes", run=runs)["writing"]
+        opened = data(url, "changes", run=runs, open=writing["answers"][1]["key"])["writing"]["answers"]
+
+    assert [(one["name"], one["text"]) for one in opened] == [
+        ("down: p #0", "By down."),
+        ("stalled: p #0", "By stalled."),
+    ]
+    assert re.fullmatch(r"down: .* waiting for the server … 1:05; stalled: .* no new token for [\d:]+", writing["pace"])
+
+
+def test_one_slow_request_does_not_pause_a_page() -> None:
+    pauses = Pauses(longest_s=10)
+    assert [pauses.after(cpu_s) for cpu_s in (0.6, 0.001, 0.3, 0.05, 0.6, 0.6)] == [2, 2, 2, 5, 5, 10]
+
+
 def test_a_run_that_starts_over_is_read_again(folder: Path, tmp_path: Path) -> None:
     copy = Path(shutil.copytree(folder, tmp_path / "copy"))
     with viewing(copy) as server:
@@ -231,14 +259,14 @@ def test_a_folder_opens_on_its_ranking(tmp_path: Path) -> None:
 
 
 def test_a_folder_without_a_ranking_opens_on_its_list(folder: Path, tmp_path: Path) -> None:
-    assert Site(Catalogue(str(folder))).opening_runs() == []  # one model
+    assert Site(Catalogue(str(folder))).opening_address() == "runs"  # one model
     for name in "ab":
         write_result(tmp_path / f"{name}.json", [(1, 1), (1, 0)])
-    assert len(Site(Catalogue(str(tmp_path))).opening_runs()) == 2
+    assert Site(Catalogue(str(tmp_path))).opening_address() is None
 
     for name, content in {"damaged.json": {"pass_at_k": {"1": 7}}, "summary.json": summary()}.items():
         (tmp_path / name).write_text(json.dumps(content))
-        assert Site(Catalogue(str(tmp_path))).opening_runs() == []
+        assert Site(Catalogue(str(tmp_path))).opening_address() == "runs"
         (tmp_path / name).unlink()
 
 

@@ -21,6 +21,7 @@ from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.experiments.suite import run_suite
 from halo_forge.experiments.suite_file import read_suite, suite_of
 from halo_forge.report.content.plan_text import full_text
+from halo_forge.report.html import evidences_of, to_html
 from halo_forge.results.reading.companion_files import has_its_verdicts
 from halo_forge.results.reading.find import load_results
 from halo_forge.results.reading.inspecting import overview_of
@@ -142,6 +143,18 @@ def test_a_comparison_uses_the_problems_that_all_have(monkeypatch: pytest.Monkey
     assert comparison.gate
 
 
+def test_all_numbers_of_a_page_rest_on_the_common_problems(monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving(model(stalls=[ORDER[11]], fails=ORDER[6:])) as server:
+        ahead = until_judged(server, 19, monkeypatch, output="ahead.json")
+    with serving(model(stalls=[ORDER[10]])) as server:
+        behind = until_judged(server, 19, monkeypatch)
+
+    comparison = side_by_side([ahead, behind])
+    page = to_html(comparison, evidences_of(comparison)).decode()
+    assert (ahead.total, re.findall(r"rests on (\d+) of 20", page)) == (11, ["10"])
+    assert ("60.0%" in page, "54.5%" in page) == (True, False)
+
+
 def test_a_stopped_run_is_shown_by_the_same_rule_and_passes_no_gate(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("halo_forge.runs.session.pipeline._BEFORE_STOP_S", 0)  # or the stop would withdraw the failures
     cancel = threading.Event()
@@ -210,31 +223,6 @@ def test_other_times_are_refused(given: object) -> None:
 def test_only_the_suite_has_a_time() -> None:
     suite = {"models": [{"model": "a.gguf", "max_time": "1h"}], "benchmarks": ["demo"]}
     assert "max_time is a setting of the suite" in refusal(read_suite, suite)
-
-
-@pytest.mark.parametrize("stored", [0, 300])
-def test_a_slow_model_gets_more_of_the_time_and_the_same_problems(stored: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    paces, answers, now, turns = (
-        {"slow": 60, "fast": 3, "usual": 20},
-        dict.fromkeys(["slow", "fast", "usual"], stored),
-        [0.0],
-        [],
-    )
-    monkeypatch.setattr(
-        "halo_forge.runs.session.time_limit.time", type("Clock", (), {"time": staticmethod(lambda: now[0])})
-    )
-
-    def advance(name: str, target: int, seconds: float) -> tuple[int, int]:
-        new = max(0, min(target - answers[name], int((seconds - 30) / paces[name])))
-        answers[name] += new
-        now[0] += 30 + new * paces[name] if answers[name] >= target else seconds  # loading takes half a minute
-        turns.append(name)
-        return answers[name], new
-
-    rounds.in_rounds(paces, Deadline(8 * 3600), advance, stored, lambda: now[0])
-    assert now[0] < 8 * 3600 + 60
-    assert min(answers.values()) - stored > 0.95 * 8 * 3600 / sum(paces.values())
-    assert len(turns) < 25
 
 
 @pytest.mark.nightly

@@ -110,13 +110,6 @@ function serverSource() {
   return { texts: (problem) => askServer("problem", { id: problem.id }), search };
 }
 
-/** The server's answer for the runs that this page shows. */
-async function askServer(route, parameters) {
-  const response = await fetch(`${route}${location.search}&${new URLSearchParams(parameters)}`);
-  if (!response.ok) throw new Error(await response.text());
-  return response.json();
-}
-
 async function unpack(base64) {
   if (typeof DecompressionStream === "undefined") {
     throw new Error("this browser is too old to show samples (needs Chrome 80, Firefox 113 or Safari 16.4)");

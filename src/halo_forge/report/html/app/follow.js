@@ -1,33 +1,16 @@
-// Follows the runs of a served page: asks what has changed, and fetches the page again when there are new verdicts.
-// The server says how long to wait in between, so that watching a large run costs no more than watching a small one.
+// Follows the runs of a served page, and fetches the page again when there are new verdicts.
 
 let pageIsDue = 0; // by `performance.now()`: the page is not fetched again before
 
 function followRuns() {
   pageIsDue = performance.now() + 1000 * index.server.pause;
-  let seen = null;
-  async function poll() {
-    let pause = index.server.interval;
-    try {
-      if (!document.hidden) {
-        const news = await askServer("changes", seen === null ? {} : { seen });
-        if (news.writing) showWriting(news.writing);
-        await takeNews(news);
-        seen = news.version;
-        pause = news.pause;
-        byId("offline").hidden = true;
-      }
-    } catch (error) {
-      sayOffline(error);
-    }
-    setTimeout(poll, 1000 * pause);
-  }
-  setTimeout(poll, index.server.isUnfinished ? 0 : 1000 * index.server.interval); // the page has no running answers
+  startPolling(takeNews, index.server.isUnfinished ? 0 : index.server.interval); // the page has no running answers
 }
 
 async function takeNews({ results, unjudged }) {
   const isStale = results !== index.server.results;
   const wasGrowing = shown !== null && isGrowing(shown.id);
+  const before = shownSamples();
   if (isStale && performance.now() >= pageIsDue) {
     await replacePage();
   } else if (unjudged && JSON.stringify(unjudged) !== JSON.stringify(index.unjudged)) {
@@ -40,16 +23,23 @@ async function takeNews({ results, unjudged }) {
   } else if (!unjudged) {
     return;
   }
-  if (wasGrowing && shown && problemById.has(shown.id)) await render();
+  if (!shown) return;
+  if (problemById.has(shown.id) && (wasGrowing || shownSamples() !== before)) await render();
+  else if (!problemById.has(shown.id) && !wasGrowing) byId("detail").close(); // its run has started over
 }
+
+const shownSamples = () => JSON.stringify(shown && problemById.get(shown.id)?.samples);
 
 // A page that was made while an episode got its verdict may lack the problem, until the next page has it again.
 const isGrowing = (id) => problemById.get(id)?.samples.flat().some(isUnjudged) ?? true;
 
 async function replacePage() {
   const fresh = await fetchDocument(location.pathname + location.search);
+  const freshIndex = JSON.parse(fresh.getElementById("index")?.textContent ?? "null");
+  // The filters and the open sample rely on the columns, so a run that comes or goes needs a new page.
+  if (JSON.stringify(freshIndex?.models) !== JSON.stringify(index.models)) return location.reload();
   replaceLiveParts(fresh);
-  loadIndex(JSON.parse(fresh.getElementById("index").textContent));
+  loadIndex(freshIndex);
   showControls();
   const started = performance.now();
   await searchAndShow({ isQuiet: true });

@@ -1,15 +1,28 @@
 // Fetches a served page again, and replaces the parts of it that change.
 
+/** The server's answer for the runs that this page shows, or for those of another `search`. */
+async function askServer(route, parameters, search = location.search) {
+  const response = await fetch(`${route}${search || "?"}&${new URLSearchParams(parameters)}`);
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
+
 /** A page of the server as an inert document. The policy lets no script turn a text into markup, so the browser does. */
 function fetchDocument(address) {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open("GET", address);
     request.responseType = "document";
-    request.onload = () => (request.response ? resolve(request.response) : reject(new Error("halo-forge view could not read the runs")));
+    request.onload = () => (request.response ? resolve(request.response) : refusalOf(address).then(reject, reject));
     request.onerror = () => reject(new TypeError());
     request.send();
   });
+}
+
+/** Why the server has sent no page, in its own words. A request for a document does not give them. */
+async function refusalOf(address) {
+  const response = await fetch(address);
+  return new Error(response.ok ? "halo-forge view could not read the runs" : await response.text());
 }
 
 /** Take the changed parts from a `fresh` document. What the reader has unfolded, sorted or ticked stays so. */

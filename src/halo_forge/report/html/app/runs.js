@@ -20,6 +20,23 @@ function tick(selector, isTicked) {
   countTicked();
 }
 
+/** Keep the search, the order and the ticks for going back. The browser itself would restore ticks by position. */
+function keepChoices() {
+  const ticked = [...document.querySelectorAll("#runs input:checked")].map((box) => box.value);
+  history.replaceState({ search: byId("run-search").value, sorting, ticked }, "");
+}
+
+function restoreChoices() {
+  if (history.state) {
+    byId("run-search").value = history.state.search;
+    sorting = history.state.sorting;
+    for (const box of document.querySelectorAll("#runs input")) box.checked = history.state.ticked.includes(box.value);
+    sortTable(document);
+    searchRuns(document);
+  }
+  countTicked();
+}
+
 async function refreshRuns() {
   let pause = byId("runs").dataset.pause;
   try {
@@ -43,5 +60,7 @@ byId("run-search").addEventListener("input", () => searchRuns(document));
 byId("tick-all").addEventListener("click", () => tick("#runs tr:not([hidden]) input", true));
 byId("tick-none").addEventListener("click", () => tick("#runs input", false));
 addEventListener("change", countTicked);
-addEventListener("pageshow", countTicked); // going back restores the ticks
+addEventListener("submit", keepChoices);
+addEventListener("click", (event) => event.target.closest("a") && keepChoices());
+addEventListener("pageshow", restoreChoices);
 setTimeout(refreshRuns, 1000 * byId("runs").dataset.pause);
