@@ -5,7 +5,8 @@ time or money. A round is sized to take a part of what is left, because each one
 run comes last: if the time ends there, all its answers are of use, since the others already have those problems.
 
 A run's first turn is limited to an equal share. If it then has no score, and would need more than half of the remaining
-time for one, or more than the remaining money, it waits until the others have ended.
+time for one, or more than the remaining money, it waits until the others have ended. Of only two runs, it may take all
+but the last round, because there is no ranking without it.
 """
 
 from __future__ import annotations
@@ -66,6 +67,15 @@ class Budget:
         return math.inf if left is None else left
 
 
+@dataclass(frozen=True, slots=True)
+class _Whole:
+    """The runs, the time and the money at the start. What has no limit is infinite."""
+
+    runs: int
+    seconds: float
+    dollars: float
+
+
 @dataclass(slots=True)
 class _Runner[Key: Hashable]:
     key: Key
@@ -124,34 +134,43 @@ def in_rounds[Key: Hashable](
         put_back: is told of each run that has to wait for the others.
     """
     runners, target = [_Runner(key) for key in keys], stored + _FIRST_STEP
-    whole_s, whole_dollars = budget.seconds_left, budget.dollars_left()
-    first_turn_s = whole_s / max(1, len(runners))
+    whole = _Whole(len(runners), budget.seconds_left, budget.dollars_left())
 
     while runners:
-        active = _active(runners, budget, put_back)
+        active = _active(runners, budget, whole, put_back)
         if (fewest := min(runner.answers for runner in active)) >= target:
-            step = min(_step_in_time(active, budget, whole_s), _step_in_money(active, budget, whole_dollars))
+            step = min(_step_in_time(active, budget, whole.seconds), _step_in_money(active, budget, whole.dollars))
             target = fewest + max(1, int(min(step, _MAX_GROWTH * max(_FIRST_STEP, fewest))))
 
         behind = (runner for runner in active if runner.answers < target)
-        for runner in sorted(behind, key=lambda one: one.price if whole_s == math.inf else one.pace):
+        for runner in sorted(behind, key=lambda one: one.price if whole.seconds == math.inf else one.pace):
             if budget.seconds_left < _SHORTEST_TURN_S and runner.turns:
                 return
             started = clock()
-            if (reached := advance(runner.key, _turn(runner, runners, budget, target, first_turn_s))) is None:
+            if (reached := advance(runner.key, _turn(runner, runners, budget, whole, target))) is None:
                 runners.remove(runner)
             else:
                 runner.add(reached, clock() - started)
 
 
+def _seconds_for_a_score(budget: Budget, whole: _Whole) -> float:
+    """The time that a run without a score may take while others could use it."""
+    if whole.runs == 2 and whole.seconds != math.inf:
+        return budget.seconds_left - _LAST_ROUND_SHARE * whole.seconds
+    return _SHARE_FOR_A_SCORE * budget.seconds_left
+
+
 def _active[Key: Hashable](
-    runners: list[_Runner[Key]], budget: Budget, put_back: Callable[[Key], None]
+    runners: list[_Runner[Key]], budget: Budget, whole: _Whole, put_back: Callable[[Key], None]
 ) -> list[_Runner[Key]]:
     """The runs of the next round. If a score is out of reach for all, the one that is nearest to it goes first."""
-    seconds, dollars = _SHARE_FOR_A_SCORE * budget.seconds_left, budget.dollars_left()
-    far = [
-        one for one in runners if one.lacks_score and (one.seconds_to_score > seconds or one.dollars_to_score > dollars)
-    ]
+    seconds, dollars = _seconds_for_a_score(budget, whole), budget.dollars_left()
+
+    def is_out_of_reach(runner: _Runner[Key]) -> bool:
+        needed_s = runner.set_up_s + _SHORTEST_TURN_S if whole.runs == 2 else runner.seconds_to_score
+        return runner.lacks_score and (needed_s > seconds or runner.dollars_to_score > dollars)
+
+    far = list(filter(is_out_of_reach, runners))
     if len(far) == len(runners):
         far.remove(min(far, key=lambda one: (one.dollars_to_score, one.seconds_to_score)))
 
@@ -163,14 +182,14 @@ def _active[Key: Hashable](
 
 
 def _turn[Key: Hashable](
-    runner: _Runner[Key], runners: list[_Runner[Key]], budget: Budget, target: int, first_turn_s: float
+    runner: _Runner[Key], runners: list[_Runner[Key]], budget: Budget, whole: _Whole, target: int
 ) -> Turn:
     others = [one for one in runners if one is not runner and not one.is_put_back]
     seconds, dollars = budget.seconds_left, None
     if others and runner.lacks_score:
-        seconds *= _SHARE_FOR_A_SCORE
+        seconds = max(0.0, _seconds_for_a_score(budget, whole))
     elif others and not runner.gained:
-        seconds = min(first_turn_s, seconds / (1 + sum(not one.turns for one in others)))
+        seconds = min(whole.seconds / whole.runs, seconds / (1 + sum(not one.turns for one in others)))
 
     paid_rivals = [one for one in others if one.key in budget.paid]
     if runner.key in budget.paid and paid_rivals and not runner.turns:

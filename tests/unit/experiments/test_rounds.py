@@ -83,6 +83,11 @@ def test_a_model_that_thinks_for_an_hour_gets_its_score() -> None:
     assert min(night.answers().values()) >= 5
 
 
+def test_the_slower_of_two_models_gets_most_of_the_time_for_a_score() -> None:
+    assert Night({"slow": (1.3 * HOUR, 0), "quick": (20, 0)}, 8 * HOUR).answers()["slow"] >= 5
+    assert Night({"stalled": (99 * HOUR, 0), "quick": (20, 0)}, 8 * HOUR, problems=164).answers()["quick"] == 164
+
+
 def test_a_model_that_is_too_dear_for_a_score_leaves_the_others_their_money() -> None:
     night = Night({"dear": (1, 25), "a": (1, 1), "b": (1, 1)}, dollars=105)
     assert (night.answers(), night.put_back) == ({"dear": 1, "a": 40, "b": 40}, ["dear"])
