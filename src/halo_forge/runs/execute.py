@@ -42,7 +42,7 @@ from halo_forge.runs.session.inputs import choose_problems
 from halo_forge.runs.session.judging import Judging, measure_hardware, open_judging, read_hardware_sessions
 from halo_forge.runs.session.narrowing import narrowing_note
 from halo_forge.runs.session.outputs import declare_named_output
-from halo_forge.runs.session.publish import deliver, mark_unfinished, publish
+from halo_forge.runs.session.publish import deliver, mark_unfinished, publish, storing_an_error
 from halo_forge.runs.session.time_limit import TimeLimit
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.updating import UpdateWork, in_order_of_run, needs_no_server
@@ -164,7 +164,8 @@ def _open_session(spec: RunSpec, work: RunWork, listener: Listener, limit: TimeL
             mark_unfinished(store, work.judging.problems, run, work.total, spec, work.prices, work.order)
 
         monitor = measure_hardware(store) if spec.hardware_metrics and has_unjudged else nullcontext()
-        yield Session(store, counts, monitor, listener, limit, hint)
+        with storing_an_error(store):
+            yield Session(store, counts, monitor, listener, limit, hint)
 
 
 def _complete(work: RunWork, session: Session) -> WorkDone:

@@ -71,6 +71,7 @@ class PendingResult:
         wanted: the number of requested samples; ``None`` if it was not recorded.
         metrics: the names of the metrics besides pass@k.
         order: that of the samples, if a model generates them.
+        error: the error with which the session has ended.
     """
 
     run: JSONObject
@@ -80,6 +81,7 @@ class PendingResult:
     metrics: tuple[str, ...] = ()
     prices: Prices | None = None
     order: SampleOrder | None = None
+    error: str | None = None
 
 
 def read_pending(path: Path) -> PendingResult | None:

@@ -112,6 +112,7 @@ def test_a_folder_without_a_stored_state_has_the_row_too() -> None:
     Path("results/s", STATE_FILE).unlink()
     for table in (hf.compare("results/s"), report()):
         assert (len(table.ranking), [one.model for one in table.absent]) == (2, ["broken"])
+        assert "Insufficient credits" in table.absent[0].reason  # which the run itself has stored
 
 
 def test_a_stop_in_the_middle_of_a_round_leaves_one_set_of_problems(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -156,6 +156,7 @@ class RunWatch:
             wanted=pending.wanted,
             waiting=len(self.store.waiting),
             playing=len(self.store.playing),
+            error=None if self.state is RunState.RUNNING else pending.error,
         )
         requested = max(progress.judged, pending.wanted or 0)
         metrics = [Metric.parse(name) for name in pending.metrics]

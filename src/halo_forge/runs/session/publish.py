@@ -8,13 +8,24 @@ from __future__ import annotations
 import json
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.processes.remote import to_picklable_error
-from halo_forge.errors import HOW_TO_RESUME, EngineError, NeedsNewRun, ResultFileError, StoreError, pluralise
+from halo_forge.errors import (
+    HOW_TO_RESUME,
+    Cancelled,
+    EngineError,
+    HaloForgeError,
+    NeedsNewRun,
+    ResultFileError,
+    StoreError,
+    pluralise,
+)
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.tracking.base import TrackerRecord
@@ -30,7 +41,7 @@ from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.lines import encode_line, intact_lines
 from halo_forge.store.order import SampleOrder
-from halo_forge.store.pending import PendingResult, ProblemFacts
+from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.tries import read_tries
 from halo_forge.types import JSONObject, Prices
 from halo_forge.types.events import Finished, Listener, Note, NoteKind, waiting
@@ -60,6 +71,18 @@ def mark_unfinished(
     facts = tuple(map(ProblemFacts.of, problems.problems))
     metrics = tuple(spec.metrics)
     store.write_pending(PendingResult(without_home(run), facts, requested_samples, spec.ks, metrics, prices, order))
+
+
+@contextmanager
+def storing_an_error(store: RunStore) -> Iterator[None]:
+    """If an error leaves the run unfinished, store it, so that a report or the viewer can say why."""
+    try:
+        yield
+    except HaloForgeError as error:
+        with suppress(StoreError, OSError):  # the error may be a full disk
+            if not isinstance(error, Cancelled) and (pending := read_pending(store.files.pending)) is not None:
+                store.write_pending(replace(pending, error=without_home(str(error))))
+        raise
 
 
 def deliver(
