@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 import halo_forge as hf
-from halo_forge.report.view import site
+from halo_forge.report.view import pauses
 from halo_forge.runs.session.inputs import read_ids
 from support.episodes.agents import FIX, project
 from support.patience import SOON_S
@@ -197,10 +197,10 @@ def test_the_names_of_columns_stay_in_sight(browser: Any, server: str, width: in
 def test_the_list_of_runs_refreshes_and_keeps_its_ticks(
     browser: Any, folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(site, "INTERVAL_S", 0.05)
-    monkeypatch.setattr(site, "_PAUSE_FACTOR", 0)
+    monkeypatch.setattr(pauses, "INTERVAL_S", 0.05)
+    monkeypatch.setattr(pauses, "PAUSE_FACTOR", 0)
     with viewing(tmp_path) as server:
-        page = Watched.opened(browser, server.url)
+        page = Watched.opened(browser, f"{server.url}runs")
         expect(page.tab.locator(".sub")).to_contain_text("no result or run here yet")
         shutil.copy(folder / "weak.json", tmp_path)
         page.tab.get_by_label("Compare weak.json").check()
@@ -212,8 +212,8 @@ def test_the_list_of_runs_refreshes_and_keeps_its_ticks(
 
 
 def test_a_live_run_is_followed_to_its_end(browser: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(site, "INTERVAL_S", 0.05)
-    monkeypatch.setattr(site, "_PAUSE_FACTOR", 0)
+    monkeypatch.setattr(pauses, "INTERVAL_S", 0.05)
+    monkeypatch.setattr(pauses, "PAUSE_FACTOR", 0)
     replies, asked = queue.Queue[str](), queue.Queue[None]()
 
     def model(messages: list[dict[str, str]]) -> str:

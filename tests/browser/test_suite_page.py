@@ -1,4 +1,4 @@
-"""One page of the viewer stays open through a whole suite, and agrees with the terminal."""
+"""One page of the viewer stays open through a whole suite, and agrees with the terminal. Others follow single runs."""
 
 from __future__ import annotations
 
@@ -8,16 +8,23 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from halo_forge.report.view import pauses
+from halo_forge.store import RunStore, Times
 from halo_forge.store.order import SampleOrder
+from halo_forge.store.pending import PendingResult, ProblemFacts
+from halo_forge.store.running import Pace, RunningLog
+from halo_forge.types import Language, Problem
+from halo_forge.types.running import AnswerSoFar, RunningAnswer, RunningAnswers
 from support.results.comparing import write_result
 from support.results.viewing import viewing
 from support.runs.running import RIGHT, WRONG, write_problems
+from support.runs.storing import judge, sample
 from support.servers.serving import Act, Body, End, answer, delta, error, prompt_of, serving, stream
 from support.system.machine import require_sandbox
 
@@ -150,3 +157,38 @@ def test_an_open_ranking_outlasts_a_deleted_run_and_the_list_keeps_its_ticks(bro
         page.locator("#ticked", has_text="2 ticked").wait_for(timeout=PATIENCE_MS)
         boxes = page.locator("#runs input").evaluate_all("all => all.map(box => [box.value[0], box.checked])")
     assert boxes == [["d", True], ["c", False], ["a", True]]
+
+
+def test_an_open_answer_and_an_open_sample_keep_up_and_a_new_token_is_named(
+    browser: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pauses, "INTERVAL_S", 0.05)
+    monkeypatch.setattr(pauses, "PAUSE_FACTOR", 1)
+    facts, record = (ProblemFacts.of(Problem("p", "Do it.", Language.PYTHON)),), RunningAnswers()
+    for index in range(20):
+        RunningAnswer(record, AnswerSoFar("p", index)).add(f"Start of {index}. " + "word " * 5000, "")
+
+    def sees(selector: str, text: str) -> None:
+        page.locator(selector, has_text=text).first.wait_for(state="attached", timeout=PATIENCE_MS)
+
+    with RunStore.open(tmp_path / "x.json", {"model": {"name": "m"}}) as store, browser.new_page() as page:
+        store.write_pending(PendingResult({"model": {"name": "m"}, "samples": 20}, facts, wanted=20))
+        with closing(RunningLog(store.files.running, store.has_answer)) as log, viewing(tmp_path) as server:
+            log.add(record.changes(), Pace(Times()))
+            page.goto(server.url)
+            sees("#writing details[open] pre", "Start of 0.")
+            assert page.locator("#writing .answers > details").count() == 20
+
+            judge(store, sample(0, "p"))
+            sees("#writing details[open] pre", "Start of 1.")
+            page.locator("#writing summary", has_text="#19").click()
+            sees("#writing details[open] pre", "Start of 19.")
+
+            page.locator("#problems .open").click()
+            sees("#detail option", "sample 1 of 1")
+            judge(store, sample(1, "p"))
+            sees("#detail option", "sample 1 of 2")
+
+            page.goto(f"{server.url}runs")
+            monkeypatch.setattr(server, "_token", "as-after-a-restart")
+            sees("#offline", "the token is wrong")

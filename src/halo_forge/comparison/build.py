@@ -66,7 +66,7 @@ def build_comparison(
     rows = tuple(
         _with_ranges(_row(result, ids, ks, metrics, other_revision(result, results)), asked) for result in results
     )
-    if len(results) > 1:
+    if len(results) > 1 and any(result.beginning for result in results):
         rows = tuple(map(_with_compared_part, rows))
     if tries != 1:
         rows = tuple(_with_first_and_last_try(row, ids, tries) for row in rows)
@@ -236,11 +236,15 @@ def _row(
 
 
 def _with_compared_part(row: Row) -> Row:
-    """A row whose caveat counts the compared problems, and not all that its run had answered when it ended."""
-    if (beginning := row.result.beginning) is None:
-        return row
-    own, compared = (counted_part_caveat(row.result, beginning, problems) for problems in (None, row.total))
-    return replace(row, caveats=tuple(compared if caveat == own else caveat for caveat in row.caveats))
+    """A row whose caveats allow for a comparison on fewer problems than its run had answered when it ended."""
+    result, reworded = row.result, {}
+    if row.samples and row.total != result.total:
+        counting = (caveat for caveat in row.caveats if caveat.samples or caveat.problems)
+        reworded = {caveat: replace(caveat, what=f"in its whole run, {caveat.what}") for caveat in counting}
+    if result.beginning is not None:
+        own, compared = (counted_part_caveat(result, result.beginning, problems) for problems in (None, row.total))
+        reworded[own] = compared
+    return replace(row, caveats=tuple(reworded.get(caveat, caveat) for caveat in row.caveats))
 
 
 def _with_ranges(row: Row, asked: Sequence[str]) -> Row:

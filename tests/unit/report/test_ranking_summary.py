@@ -58,6 +58,10 @@ def test_the_cheapest_and_the_fastest_are_chosen_among_the_leaders() -> None:
     assert "tokens/s" not in to_markdown(ranked)
 
 
+def test_speed_does_not_choose_among_the_stages_of_a_training() -> None:
+    assert practical_choice(compare([served(f"cycle_{n}", 60, 0.7, seconds=n) for n in (1, 2, 3)])) == ""
+
+
 @pytest.mark.parametrize(
     ("passed", "samples", "severity"),
     [(20, 5, Severity.NOTE), (20, 38, Severity.WARNING), (57, 1, Severity.NOTE), (59, 2, Severity.WARNING)],

@@ -12,7 +12,7 @@ from pathlib import Path
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.comparison.absent import latest_score, with_absent
 from halo_forge.comparison.odd_runs import without_odd_runs
-from halo_forge.errors import HaloForgeError
+from halo_forge.errors import HaloForgeError, ResultFileError
 from halo_forge.report.content.ranking_text import shows_differences
 from halo_forge.report.html import evidences_of, to_served_html, waiting_to_html
 from halo_forge.report.html.packing import problem_content, unjudged_rows
@@ -28,7 +28,7 @@ from halo_forge.results.reading.companion_files import ResultEvidence, joined_id
 from halo_forge.store.suite import StoredSuite, suite_with
 from halo_forge.types import JSONObject
 
-_LONGEST_POLL_PAUSE_S, _LONGEST_PAGE_PAUSE_S = 10.0, 30.0
+_LONGEST_POLL_PAUSE_S, _LONGEST_PAGE_PAUSE_S = 10.0, 60.0
 
 
 class Selection:
@@ -78,6 +78,8 @@ class Selection:
         suites = [] if self._folder is None else self._suites()
         if self._folder is not None:
             results = list(filter(None, map(latest_score, results))) or ([] if suites else results)
+        if not (results or suites) and self._unreadable:
+            raise ResultFileError("; ".join(self._unreadable.values()))
         if not results:
             self._compared = None
             return None
