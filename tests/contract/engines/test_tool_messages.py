@@ -14,8 +14,12 @@ from halo_forge.models.function import FunctionEngine
 from halo_forge.models.llamacpp import LlamaCppEngine, library
 from halo_forge.models.messages import Message, Prompt, Request, Tool, ToolCall
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.remote.apis.base import Api
+from halo_forge.models.remote.apis.chat import CHAT
+from halo_forge.models.remote.apis.ollama import OLLAMA_CHAT
 from halo_forge.models.remote.apis.request_format import RequestFormat, request_body
-from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
+from halo_forge.models.remote.apis.responses import RESPONSES
+from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, ServedModel
 from support.models.fixtures_models import own_llama_server, with_template
 
 pytestmark = pytest.mark.extended
@@ -77,11 +81,11 @@ def test_transformers_renders_the_same_text(small_directory: Path) -> None:
 
 
 def body(api: Api) -> dict:
-    form = RequestFormat(api, ServedModel("m", OLLAMA if api.is_ollama_native else OTHER))
+    form = RequestFormat(api, ServedModel("m", OLLAMA if api.is_native else OTHER), api.names)
     return request_body(Request(PROMPT), SETTINGS, form, 2)
 
 
-@pytest.mark.parametrize(("api", "arguments"), [(Api.CHAT, '{"command": "ls"}'), (Api.OLLAMA_CHAT, {"command": "ls"})])
+@pytest.mark.parametrize(("api", "arguments"), [(CHAT, '{"command": "ls"}'), (OLLAMA_CHAT, {"command": "ls"})])
 def test_a_chat_request_has_the_arguments_in_its_servers_form(api: Api, arguments: object) -> None:
     call = {"id": "c1", "type": "function", "function": {"name": "bash", "arguments": arguments}}
     assert body(api)["messages"] == [
@@ -91,7 +95,7 @@ def test_a_chat_request_has_the_arguments_in_its_servers_form(api: Api, argument
             "role": "tool",
             "content": "a.py",
             "tool_call_id": "c1",
-            **({"tool_name": "bash"} if api.is_ollama_native else {}),
+            **({"tool_name": "bash"} if api.is_native else {}),
         },
     ]
     function = {"name": "bash", "description": "Runs it.", "parameters": SCHEMA}
@@ -99,7 +103,7 @@ def test_a_chat_request_has_the_arguments_in_its_servers_form(api: Api, argument
 
 
 def test_the_responses_api_gets_calls_and_results_as_items() -> None:
-    sent = body(Api.RESPONSES)
+    sent = body(RESPONSES)
     assert sent["input"] == [
         {"role": "user", "content": "Look."},
         {"type": "function_call", "call_id": "c1", "name": "bash", "arguments": '{"command": "ls"}'},

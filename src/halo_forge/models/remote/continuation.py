@@ -23,7 +23,6 @@ from halo_forge.models.remote.apis.reply import Choice
 from halo_forge.models.remote.requesting import Budget, Draft, Requester
 from halo_forge.models.remote.server_kinds import LLAMACPP, Overflow
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
-from halo_forge.models.wire.chat import REASONING_CONTENT
 from halo_forge.types import Anomaly, FinishReason, PromptStyle, thinking
 from halo_forge.types.plan import total
 
@@ -240,7 +239,7 @@ class Continuation:
             marks = thinking.marks_of(said)
             thought, said = said if marks is None else said.partition(marks.start)[2].removeprefix("\n"), ""
 
-        field = "thinking" if self._requester.format.api.is_ollama_native else REASONING_CONTENT
+        field = self._requester.format.api.thought_field
         prefill = Message("assistant", prompt.answer_start + said, echo={field: thought} if thought else None)
         earlier = prompt.messages[:-1] if prompt.answer_start else prompt.messages
         return replace(

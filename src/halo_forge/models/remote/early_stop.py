@@ -18,7 +18,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.decoding.answer_watch import Ending, EndRule
 from halo_forge.models.messages import Prompt
 from halo_forge.models.prompts import prompting
-from halo_forge.models.remote.apis.api_readers import PartialAnswer
+from halo_forge.models.remote.apis.partial_reply import PartialAnswer
 from halo_forge.models.remote.apis.reply import Choice
 from halo_forge.models.remote.discovery.opened_thinking import OpenedThinking
 from halo_forge.types import FinishReason, PromptStyle, thinking

@@ -32,7 +32,6 @@ from halo_forge.models.prompts.prompt_style import WITHOUT_TEMPLATE, PromptChoic
 from halo_forge.models.prompts.prompting import style_of
 from halo_forge.models.remote.affinity import SlotAffinity
 from halo_forge.models.remote.apis.first_format import first_format
-from halo_forge.models.remote.apis.sampling_fields import chosen_fields
 from halo_forge.models.remote.connecting import connection
 from halo_forge.models.remote.connecting.address import Address
 from halo_forge.models.remote.connecting.credentials import Credentials
@@ -106,8 +105,8 @@ class OpenAIEngine:
         style = self._prompt_choice.style
         self._dry_run = dry_run
         self.settings = servers.settings_for_server(settings, style, model)
-        request_format = first_format(model, style, address.api, settings, chosen or {})
-        chosen_fields(model, request_format.api, self.settings)  # raises if the server is known to ignore a setting
+        request_format = first_format(model, style, address.api_path, settings, chosen or {})
+        request_format.chosen_fields(self.settings)  # raises if the server is known to ignore a setting
         self._has_others = has_others
         self._max_conversations = _parallel_conversations(model, address) if concurrency is None else concurrency
         # A request that waits in the server's queue would get any slot, and not the one that has its prompt.
@@ -136,7 +135,7 @@ class OpenAIEngine:
         self.info = ModelInfo(
             # llama-server names a model by its path
             name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
-            source=f"{address.base}{'' if address.api is None else address.api.value}#{model.name}",
+            source=f"{address.base}{address.api_path}#{model.name}",
             engine="openai",
             engine_version=f"{connection.LIBRARY}, server: {model.kind.name}",
             runs_as=(f"server: {(OTHER if model.kind.is_generic else model.kind).name}",),

@@ -20,11 +20,11 @@ from halo_forge.errors import ModelError, NoToolCalls
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.prompts import prompting, token_healing
+from halo_forge.models.remote.apis.base import ThinkingField
 from halo_forge.models.remote.apis.cache_marks import CacheMarks
 from halo_forge.models.remote.apis.earlier_replies import EchoRules
 from halo_forge.models.remote.apis.reply import Choice
 from halo_forge.models.remote.apis.request_format import RequestFormat, rejected_settings, without_rejected
-from halo_forge.models.remote.apis.sampling_fields import ThinkingField, chosen_fields
 from halo_forge.models.remote.apis.tool_calls import UNPARSED_CALL
 from halo_forge.models.remote.checks import AnswerChecks, has_too_few_tokens
 from halo_forge.models.remote.connecting.http import Backoff, ServerClient
@@ -46,7 +46,7 @@ from halo_forge.models.remote.limits.ollama_context import OllamaContext
 from halo_forge.models.remote.limits.request_limit import PromptTooLong, RequestLimit
 from halo_forge.models.remote.refusals import GeneralRefusalTest, RefusalTest, Refused
 from halo_forge.models.remote.sender import Sender, control_question, tokens_left
-from halo_forge.models.remote.server_kinds import GATEWAY_FIELDS, LM_STUDIO, OLLAMA, Api
+from halo_forge.models.remote.server_kinds import GATEWAY_FIELDS, LM_STUDIO, OLLAMA
 from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.spending import Spending
 from halo_forge.types import FinishReason, PromptStyle, thinking
@@ -515,16 +515,14 @@ class Requester:
             return self.has_answered, f"the prompt {why}"
         settings = rejected_settings(fmt, rejected)
         options = [self._user_options[name] for name in settings if name in self._user_options]  # those at fault
-        for option, fields in chosen_fields(fmt.model, fmt.api, self.settings).items():
+        for option, fields in fmt.chosen_fields(self.settings).items():
             if any(map(rejected.mentions, fields)):
                 options.append(option)
         if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
             raise NoToolCalls(f"the server at {base} refuses tools: {rejected.message}") from rejected
-        if fmt.api is Api.OLLAMA_GENERATE and rejected.status in servers.NOT_FOUND:
-            raise ModelError(
-                f"Ollama puts every prompt to /v1/completions into the chat template, and {self._client.root}"
-                f"{fmt.api.value} refuses ({rejected.message}); give the address of Ollama itself, or use chat prompts"
-            )
+        advice = fmt.api.advice_if_missing(self._sender(fmt).url, rejected.message)
+        if advice is not None and rejected.status in servers.NOT_FOUND:
+            raise ModelError(advice)
         self.rejection_error = servers.rejection_error(rejected, self._client.address, model, options)
         setting_never_worked = (options or settings) and not self.has_answered
         if rejected.status not in _PROMPT_SPECIFIC_STATUSES or setting_never_worked:

@@ -23,7 +23,7 @@ from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
 from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_server_error, may_be_billed
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.running import StreamReport
-from halo_forge.models.remote.server_kinds import OLLAMA, Api
+from halo_forge.models.remote.server_kinds import OLLAMA
 from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.spending import Booking, Spending
 from halo_forge.types import JSONObject, PromptStyle
@@ -69,6 +69,10 @@ class Sender:
     pricing: Pricing
     check_model: Callable[[str], None]
 
+    @property
+    def url(self) -> str:
+        return (self.client.root if self.fmt.api.is_native else self.client.base) + self.fmt.api.path
+
     async def send(
         self, request: Request, max_tokens: int | None, held_back: str = "", *, is_test: bool = False
     ) -> list[Choice]:
@@ -93,7 +97,7 @@ class Sender:
             ]
 
         body = request_body(request, self.settings, self.fmt, max_tokens)
-        is_marked = self.cache_marks.are_sent and self.fmt.api is Api.CHAT
+        is_marked = self.cache_marks.are_sent and self.fmt.api.takes_cache_marks
         try:
             return await (self.cache_marks.send(body, post) if is_marked else post(body))
         except (RequestRejected, TransientError) as failure:
@@ -136,14 +140,13 @@ class Sender:
         return Backoff(self.client, f"problem '{request.prompt.id}'")
 
     async def _post[T](self, request: Request, body: JSONObject, reader: _PaidReader[T], booking: Booking) -> T:
-        api = self.fmt.api
-        url = f"{self.client.root if api.is_ollama_native else self.client.base}{api.value}"
+        api, url = self.fmt.api, self.url
         headers = request_headers(request, self.settings, self.fmt)
         await self.spending.book(booking, len(request.prompt.messages))
 
         is_broken, stopped_answers = True, 0
         try:
-            answer = await self.client.request_once(url, body, reader, headers, as_anthropic=api is Api.MESSAGES)
+            answer = await self.client.request_once(url, body, reader, headers, as_anthropic=api.has_anthropic_headers)
         except (RequestRejected, TransientError) as failure:
             is_broken = failure.has_broken_off = may_be_billed(
                 failure, at_once=self.spending.has_ended_at_once(booking)

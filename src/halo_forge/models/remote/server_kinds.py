@@ -7,27 +7,12 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from pathlib import Path
 
+from halo_forge.models.controls import Backend
 from halo_forge.models.prompts.chat_template import ChatTemplate
 from halo_forge.models.remote.services import NO_RULES, Rules
 from halo_forge.types import Prices
 
 MIN_TOKEN_LIMIT = 16  # some models refuse a lower limit on the tokens of an answer
-
-
-class Api(Enum):
-    """An endpoint that generates text. The value is its URL path."""
-
-    CHAT = "/chat/completions"
-    COMPLETIONS = "/completions"
-    RESPONSES = "/responses"
-    MESSAGES = "/messages"  # Anthropic's
-    # At /v1, Ollama puts a completion's prompt into the chat template, and cuts what does not fit its context.
-    OLLAMA_CHAT = "/api/chat"
-    OLLAMA_GENERATE = "/api/generate"
-
-    @property
-    def is_ollama_native(self) -> bool:
-        return self in (Api.OLLAMA_CHAT, Api.OLLAMA_GENERATE)
 
 
 class Overflow(Enum):
@@ -66,12 +51,16 @@ class ServerKind:
     started_model: str | None = None
     is_generic: bool = False  # whether it gets only OpenAI's API. A run's identity has one name for all such servers
     control_names: Mapping[str, str] = field(default_factory=dict)  # its own names for controls of sampling
+    backend: Backend | None = None  # what chooses its tokens, if that is known
+    # Fill-in-the-middle stops at special tokens, and these fields keep the server from stripping them from the text.
+    infill_fields: Mapping[str, object] = field(default_factory=dict)
 
 
 LLAMACPP = ServerKind(
     name="llama-server",
     owned_by="llamacpp",
     concurrency=8,
+    backend=Backend.LLAMACPP,
     extra_fields={
         "samplers": ["temperature", "top_p"],  # only these are applied, in this order
         "top_k": 0,
@@ -90,6 +79,8 @@ VLLM = ServerKind(
     name="vLLM",
     owned_by="vllm",
     concurrency=256,
+    backend=Backend.VLLM,
+    infill_fields={"skip_special_tokens": False},
     # These override vLLM's defaults, which come from the model's generation_config.json
     extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "return_token_ids": True},
     returns_token_ids=True,
@@ -103,13 +94,15 @@ SGLANG = ServerKind(
     name="SGLang",
     owned_by="sglang",
     concurrency=128,
+    backend=Backend.VLLM,
+    infill_fields={"skip_special_tokens": False},
     overflow=Overflow.NEEDS_NO_LIMIT,
     extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
     prefill_fields={"continue_final_message": True},
     renders_template=True,
     tool_advice="start it with the --tool-call-parser that fits the model",
 )
-OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4, overflow=Overflow.LOWERS_LIMIT)
+OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4, backend=Backend.OLLAMA, overflow=Overflow.LOWERS_LIMIT)
 OTHER = ServerKind("unknown", owned_by="", concurrency=16, is_generic=True)
 KOBOLDCPP = replace(OTHER, owned_by="koboldcpp", overflow=Overflow.CUTS_PROMPT, has_props=True)
 LM_STUDIO = ServerKind(

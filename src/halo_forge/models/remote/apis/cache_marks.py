@@ -15,7 +15,7 @@ _log = logging.getLogger(__name__)
 
 
 _CLAUDE = re.compile("claude|anthropic|sonnet|opus|haiku", re.IGNORECASE)
-_MARK = {"cache_control": {"type": "ephemeral"}}
+CACHE_CONTROL = {"cache_control": {"type": "ephemeral"}}  # Claude's prompts are cached only on request
 _REFUSAL_STATUSES = (400, 403, 422, 500, 502)
 _MAX_REFUSALS = 5  # in a row. Fewer may be chance, and a run without the cache costs several times as much
 
@@ -55,7 +55,7 @@ class CacheMarks:
 def _marked(body: JSONObject) -> JSONObject:
     *earlier, last = body["messages"]
     if last["role"] == "tool":  # Anthropic takes no mark inside a tool's result
-        last = last | _MARK
+        last = last | CACHE_CONTROL
     elif isinstance(last.get("content"), str) and last["content"].strip():
-        last = last | {"content": [{"type": "text", "text": last["content"], **_MARK}]}
+        last = last | {"content": [{"type": "text", "text": last["content"], **CACHE_CONTROL}]}
     return body | {"messages": [*earlier, last]}

@@ -1,7 +1,7 @@
 """A shortcut for the events of OpenAI's streams that only add text, as nearly all do.
 
 Decoding such an event into these types also proves that it has nothing else of interest. Any other event fails to
-decode, and goes to `api_readers`, as all do with ``HALO_FORGE_SPEEDUPS=off``.
+decode, and goes to its API, as all do with ``HALO_FORGE_SPEEDUPS=off``.
 """
 
 from __future__ import annotations

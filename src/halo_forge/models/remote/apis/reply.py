@@ -1,4 +1,6 @@
-"""Turns a server's reply, streamed or whole, into its answers. `api_readers` knows the form of each API.
+"""Turns a server's reply, streamed or whole, into its answers.
+
+An event's API is recognised by its keys, because a gateway does not always reply in the API of the request.
 
 A reply that does not hold the model's whole answer raises `AnswerFailed`, whatever its HTTP status. A model's reasoning
 is kept apart from its answer, and counted in its tokens. If there is only reasoning, it becomes the text, after a
@@ -18,21 +20,24 @@ import msgspec
 
 from halo_forge.answers.opened_thinking import repeats_thinking
 from halo_forge.models.messages import ToolCall
-from halo_forge.models.remote.apis.api_readers import (
-    BROKEN_CALLS,
-    REPETITION,
-    PartialAnswer,
-    PartialReply,
-    choice_index,
-    delta_of,
-    finish_message,
-    read_event,
-    thought_and_text,
-)
+from halo_forge.models.remote.apis.anthropic import MESSAGES, finish_message
+from halo_forge.models.remote.apis.base import Api
+from halo_forge.models.remote.apis.chat import CHAT
+from halo_forge.models.remote.apis.completions import choice_index
+from halo_forge.models.remote.apis.ollama import OLLAMA_CHAT
+from halo_forge.models.remote.apis.partial_reply import REPETITION, PartialAnswer, PartialReply, thought_and_text
 from halo_forge.models.remote.apis.plain_events import PlainEvent
+from halo_forge.models.remote.apis.responses import RESPONSES
 from halo_forge.models.remote.apis.token_counts import read_seconds, read_timings, read_usage
-from halo_forge.models.remote.apis.tool_calls import UNPARSED_CALL
-from halo_forge.models.remote.failures import AnswerFailed, BrokenStream, EmptyAnswer, one_line, reports_server_fault
+from halo_forge.models.remote.apis.tool_calls import BROKEN_CALLS, UNPARSED_CALL
+from halo_forge.models.remote.failures import (
+    AnswerFailed,
+    BrokenStream,
+    EmptyAnswer,
+    one_line,
+    reports_loop,
+    reports_server_fault,
+)
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.models.remote.services import TIER_FIELD
@@ -40,6 +45,7 @@ from halo_forge.types import FinishReason, JSONObject
 from halo_forge.types.thinking import THINK, has_unfinished_thinking, thinks
 from halo_forge.types.usage import Usage
 
+_READERS = (MESSAGES, CHAT, RESPONSES, OLLAMA_CHAT)  # each of the other APIs has the events of one of these
 _TOOL_CALL_REASONS = ("tool_calls", "tool_use", "function_call", *BROKEN_CALLS)
 # Servers invent their own finish reasons for failures, so any reason that is not listed here counts as a failure.
 _FINISH_REASONS = {
@@ -107,7 +113,7 @@ class StartReader:
 
     def feed(self, event: JSONObject) -> None:
         self._has_event = True
-        self.is_done = any(value for name, value in delta_of(event).items() if name != "role")
+        self.is_done = any(value for name, value in _api_of(event).delta_of(event).items() if name != "role")
 
     def feed_plain(self, event: PlainEvent) -> None:
         self.is_done = True
@@ -166,12 +172,18 @@ class ReplyReader:
         return replace(usage, completion=max(len(parts), sum(map(len, parts)) // _BYTES_PER_PAID_TOKEN))
 
     def feed(self, event: JSONObject) -> None:
-        delta = delta_of(event)
+        api = _api_of(event)
+        delta = api.delta_of(event)
         if delta and self.ends_here is not None:
             self._deltas.add(delta)
             self._timings = event.get("timings")
             self._early_end = self.ends_here(self._deltas)
-        read_event(self._received, event, self.max_tokens)
+
+        self._received.add_facts(api.facts_of(event))
+        if reports_loop(event):  # Ollama has aborted an answer that repeats one token, in any of its APIs
+            self._received.answers[0].reason = REPETITION
+        else:
+            api.read(self._received, event, self.max_tokens)
         self._check_model()
 
         if delta and self.report is not None:
@@ -333,6 +345,11 @@ class ReplyReader:
         if has_open_code_block or not (text.strip() or has_thought):
             raise AnswerFailed("the answer breaks off, and has no finish reason")
         return FinishReason.UNKNOWN
+
+
+def _api_of(event: JSONObject) -> Api:
+    """An event without the keys of any API may still have OpenAI's counts."""
+    return next((api for api in _READERS if api.has_sent(event)), CHAT)
 
 
 def _parse_finish_reason(reason: str | None) -> FinishReason:

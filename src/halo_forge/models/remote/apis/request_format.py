@@ -1,9 +1,8 @@
 """Build request bodies in the format that a server accepts, and adapt the format when the server rejects a field.
 
-The APIs are OpenAI's (https://platform.openai.com/docs/api-reference), Ollama's (https://docs.ollama.com/api) and
-Anthropic's. A setting that the user chose is never left out. A server of an unknown kind gets nothing beyond OpenAI's
-API unless the user asks for it. `first_format` gives the first format, `request_body` applies a format, and after a
-rejection `without_rejected` gives the next one to try.
+A setting that the user chose is never left out. A server of an unknown kind gets nothing beyond OpenAI's API unless the
+user asks for it. `first_format` gives the first format, `request_body` applies a format, and after a rejection
+`without_rejected` gives the next one to try.
 """
 
 from __future__ import annotations
@@ -13,26 +12,28 @@ import re
 from collections.abc import Container, Mapping
 from dataclasses import dataclass, field, replace
 
+from halo_forge.errors import ModelError, option_of
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Request, without_none
 from halo_forge.models.prompts import prompting
+from halo_forge.models.remote.apis import server_fields
+from halo_forge.models.remote.apis.anthropic import MESSAGES
+from halo_forge.models.remote.apis.base import CORE_SETTINGS, Api, ThinkingField
+from halo_forge.models.remote.apis.chat import CHAT
+from halo_forge.models.remote.apis.completions import COMPLETIONS
 from halo_forge.models.remote.apis.earlier_replies import EchoRules
-from halo_forge.models.remote.apis.sampling_fields import ThinkingField, chosen_fields, optional_fields
+from halo_forge.models.remote.apis.ollama import OLLAMA_CHAT, OLLAMA_GENERATE
+from halo_forge.models.remote.apis.responses import RESPONSES
 from halo_forge.models.remote.failures import RequestRejected, count_in
-from halo_forge.models.remote.server_kinds import MIN_TOKEN_LIMIT, OLLAMA, Api, ServedModel
+from halo_forge.models.remote.server_kinds import OLLAMA, ServedModel
 from halo_forge.models.token_limit import ANSWER_TOKENS
-from halo_forge.models.wire import anthropic, chat, responses
 from halo_forge.types import JSONObject, PromptStyle
 
 _OPENAI_MAX_STOPS = 4  # stop sequences that OpenAI's API accepts
 _UNSUPPORTED_PHRASES = ("not support", "unsupported", "instead", "extra", "unrecognized", "unknown", "not permitted")
-_CORE_SETTINGS = ("top_p", "temperature", "seed", "max_tokens")  # in the order in which they are dropped
-_ALTERNATIVE_NAMES = {"max_tokens": "max_completion_tokens", "seed": "random_seed"}  # OpenAI's and Mistral's
-_LIMIT_NAMES = {Api.RESPONSES: "max_output_tokens"}
 _NO_SUCH_API_STATUSES = (404, 405)
 # Errors about another field, such as "`temperature` may only be set to 1 when thinking is enabled".
 _BECAUSE_OF_THINKING = re.compile(r"when (extended )?thinking|greater than .?thinking")
-_STREAMING = {"stream": True, "stream_options": {"include_usage": True}}
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,10 +42,9 @@ class RequestFormat:
 
     api: Api
     model: ServedModel
+    names: Mapping[str, str]  # sampling setting -> the server's name for it. Settings that it refuses are absent
     dropped: frozenset[str] = frozenset()  # optional fields that the server refuses
     max_samples: int = 1  # number of samples that one request may ask for
-    # sampling setting -> the server's name for it. Settings that the server refuses are absent
-    names: Mapping[str, str] = field(default_factory=lambda: {setting: setting for setting in _CORE_SETTINGS})
     max_stops: int | None = None  # how many stop sequences the server accepts; `None` means any number
     has_seen_thinking: bool = False  # if the model thinks, stop sequences are not sent
     thinking_field: ThinkingField = ThinkingField.PLAIN
@@ -59,23 +59,19 @@ class RequestFormat:
     def of(cls, model: ServedModel, style: PromptStyle, api: Api | None = None) -> RequestFormat:
         """The request format to try first for this model and prompt style. A chat uses `api` if that is given."""
         if style is not PromptStyle.CHAT:
-            api = Api.OLLAMA_GENERATE if model.kind is OLLAMA else Api.COMPLETIONS
+            api = OLLAMA_GENERATE if model.kind is OLLAMA else COMPLETIONS
         elif api is None:
-            api = Api.OLLAMA_CHAT if model.has_ollama_api else Api.CHAT
-        names = {setting: setting for setting in _CORE_SETTINGS}
-        if api in (Api.RESPONSES, Api.MESSAGES):
-            del names["seed"]
-        names["max_tokens"] = "num_predict" if api.is_ollama_native else _LIMIT_NAMES.get(api, "max_tokens")
-        return cls(api, model, names=names)
+            api = OLLAMA_CHAT if model.has_ollama_api else CHAT
+        return cls(api, model, api.names)
 
     @property
     def style(self) -> PromptStyle:
-        return PromptStyle.COMPLETION if self.api in (Api.COMPLETIONS, Api.OLLAMA_GENERATE) else PromptStyle.CHAT
+        return self.api.style
 
     @property
     def omitted(self) -> tuple[str, ...]:
         """The sampling settings that the server refuses or ignores."""
-        refused = tuple(setting for setting in _CORE_SETTINGS if setting not in self.names or setting in self.ignored)
+        refused = tuple(setting for setting in CORE_SETTINGS if setting not in self.names or setting in self.ignored)
         return (*refused, "stop") if self.max_stops == 0 else refused
 
     @property
@@ -86,7 +82,7 @@ class RequestFormat:
     @property
     def min_token_limit(self) -> int:
         """The lowest token limit that the API takes."""
-        return MIN_TOKEN_LIMIT if self.api is Api.RESPONSES else 1
+        return self.api.min_token_limit
 
     def sent_stops(self, prompt: Prompt) -> tuple[str, ...]:
         """The stop sequences to send to the server. None are sent if the model may think.
@@ -98,14 +94,43 @@ class RequestFormat:
 
     def optional_fields(self, settings: SamplingSettings) -> JSONObject:
         """The fields that are left out if the server refuses them."""
-        fields = optional_fields(self.model, self.api, settings, self.thinking_field) | dict(self.gateway_fields)
-        # Ollama's native API streams by default. Streams from its /v1 API lose the error for a malformed tool call.
-        if not self.api.is_ollama_native and not (self.model.kind is OLLAMA and settings.offers_tools):
-            fields |= {"stream": True} if self.api in (Api.RESPONSES, Api.MESSAGES) else _STREAMING
+        api, model = self.api, self.model
+        fields = server_fields.optional_fields(model, settings) | api.optional_fields(model, settings)
+        if settings.thinking is not None and api.known_thinking_switch(model, settings) is None:
+            fields |= api.thinking_switches(model, settings, self.thinking_field)
+        fields |= self.gateway_fields
+        if not (model.kind is OLLAMA and settings.offers_tools):  # at /v1, a stream loses the error for a broken call
+            fields |= api.stream_fields
         if settings.reuses_prompts and (name := self.model.rules.cache_field) is not None:
             fields[name] = ""  # each request has its own `cache_key`
         dropped = self.dropped | ({"stream_options"} if "stream" in self.dropped else set())
         return {name: value for name, value in fields.items() if name not in dropped}
+
+    def chosen_fields(self, settings: SamplingSettings) -> dict[str, JSONObject]:
+        """Each user option's fields; later entries win. Raises `ModelError` if the server ignores an option."""
+        api, model = self.api, self.model
+        if model.kind.backend is not None:
+            settings.check_backend(model.kind.backend, model.kind.name)
+
+        fields = {option_of(name): api.control_fields(model, name, value) for name, value in settings.controls.items()}
+        if settings.thinking is not None and (switch := api.known_thinking_switch(model, settings)) is not None:
+            fields["--thinking"] = switch
+        if settings.reasoning_effort is not None:
+            self._require_effort()
+            fields["--reasoning-effort"] = api.effort_fields(model, settings.reasoning_effort)
+        for name, value in (settings.request_fields or {}).items():
+            fields[f"--request-field {name}"] = {name: value}
+        return fields
+
+    def _require_effort(self) -> None:
+        model = self.model
+        if model.template is not None and "reasoning_effort" not in model.template.source:
+            raise ModelError(f"the chat template of {model.name} has no reasoning effort; leave out --reasoning-effort")
+        if model.is_anthropic and self.api is not MESSAGES:
+            raise ModelError(
+                "Anthropic's OpenAI-compatible API ignores --reasoning-effort; leave it out, or give an address that "
+                f"ends in {MESSAGES.path}"
+            )
 
 
 def request_body(
@@ -133,21 +158,22 @@ def request_body(
         fmt.names[name]: values[name] for name in values if name in fmt.names and name not in left_to_server
     }
     if stops := fmt.sent_stops(prompt):
-        sampling["stop_sequences" if fmt.api is Api.MESSAGES else "stop"] = list(stops)
+        sampling[fmt.api.stop_field] = list(stops)
     if request.count > 1:
         sampling["n"] = request.count
     optional = fmt.optional_fields(settings)
     if (name := fmt.model.rules.cache_field) in optional:
         optional[str(name)] = cache_key(request)
-    if fmt.api.is_ollama_native:  # by default, Ollama cuts what does not fit its context
-        sampling |= without_none(num_ctx=fmt.ollama_context)
-        sampling = {"options": sampling | optional.pop("options", {}), "truncate": False, "shift": False}
-    body = {"model": fmt.model.asked_as or fmt.model.name, **sampling, **optional, **_prompt_fields(prompt, fmt)}
+    body = {
+        "model": fmt.model.asked_as or fmt.model.name,
+        **fmt.api.settings_fields(sampling, optional, fmt.ollama_context),
+        **fmt.api.prompt_fields(fmt.echo.applied_to(prompt), fmt.model, fills_reasoning=fmt.echo.fills_reasoning),
+    }
     # The caller lowers `max_tokens` to test whether a prompt fits. Anthropic would then refuse a thinking budget that
     # exceeds the limit, and say nothing about the prompt.
     if lowered and (count_in(body.get("thinking"), "budget_tokens") or 0) >= lowered:
         del body["thinking"]
-    for fields in chosen_fields(fmt.model, fmt.api, settings).values():
+    for fields in fmt.chosen_fields(settings).values():
         body = _deep_merge(body, fields)
     if body.get("stream") is not True:
         body.pop("stream_options", None)
@@ -164,22 +190,6 @@ def cache_key(request: Request) -> str:
     """A key that all turns of a conversation share, also after it is resumed: a digest of its index and its task."""
     task = next((message.content for message in request.prompt.messages if message.role == "user"), "")
     return hashlib.sha256(f"{request.first_index}\0{task}".encode(errors="surrogatepass")).hexdigest()[:32]
-
-
-def _prompt_fields(prompt: Prompt, fmt: RequestFormat) -> JSONObject:
-    if fmt.style is PromptStyle.COMPLETION:
-        raw = {"raw": True} if fmt.api.is_ollama_native else {}
-        return {"prompt": prompt.text, **raw}
-    prompt = fmt.echo.applied_to(prompt)
-    if fmt.api is Api.RESPONSES:
-        return responses.request_fields(prompt)
-    if fmt.api is Api.MESSAGES:
-        return anthropic.request_fields(prompt)
-    fields = chat.request_fields(
-        prompt, is_ollama_native=fmt.api.is_ollama_native, fills_reasoning=fmt.echo.fills_reasoning
-    )
-    prefill_fields = fmt.model.kind.prefill_fields if prompt.answer_start or prompt.written else None
-    return {**fields, **(prefill_fields or {})}
 
 
 def _deep_merge(body: JSONObject, fields: Mapping[str, object]) -> JSONObject:
@@ -211,15 +221,15 @@ def without_rejected(
         user_settings: the sampling settings that the user set explicitly, which are never left out.
         is_chat: whether the request has to stay a chat, whatever the server says of its template.
     """
-    if fmt.api is Api.CHAT and rejected.asks_for_responses_api:
-        responses_format = RequestFormat.of(fmt.model, PromptStyle.CHAT, Api.RESPONSES)
+    if fmt.api is CHAT and rejected.asks_for_responses_api:
+        responses_format = RequestFormat.of(fmt.model, PromptStyle.CHAT, RESPONSES)
         if "seed" in user_settings:  # that API has no seed; send it anyway, so that the rejection tells the user
             return replace(responses_format, names={**responses_format.names, "seed": "seed"})
         return responses_format
     if fmt.may_fall_back and rejected.status in _NO_SUCH_API_STATUSES:  # a proxy may pass on only OpenAI's paths
         return replace(RequestFormat.of(fmt.model, PromptStyle.CHAT), ignored=fmt.ignored)
     may_be_base_model = settings.prompt_style is PromptStyle.AUTO and not is_chat
-    if rejected.lacks_chat_template and fmt.api is Api.CHAT and may_be_base_model:
+    if rejected.lacks_chat_template and fmt.api is CHAT and may_be_base_model:
         # Switching to completions is safe: with a base model, no chat request can have succeeded yet.
         return RequestFormat.of(fmt.model, prompting.style_of(settings, PromptStyle.COMPLETION))
 
@@ -261,10 +271,10 @@ def _adapt_sampling_setting(
     for setting in rejected_settings(fmt, rejected):
         if setting == "max_tokens" and not _is_unsupported(rejected):
             continue  # only the value is wrong, and without a limit an answer may be long and expensive
-        alternative = _ALTERNATIVE_NAMES.get(setting)
+        alternative = fmt.api.other_names.get(setting)
         if setting == "seed" and not refuses_unknown_fields:
             alternative = None  # this server might silently ignore "random_seed"
-        if alternative is not None and fmt.names[setting] != alternative and fmt.api is Api.CHAT:
+        if alternative is not None and fmt.names[setting] != alternative:
             return replace(fmt, names={**fmt.names, setting: alternative})
         if setting not in user_settings:
             names = {key: name for key, name in fmt.names.items() if key != setting}
@@ -297,4 +307,4 @@ def _required_thinking_field(sent: ThinkingField, message: str, is_on: bool | No
 
 def rejected_settings(fmt: RequestFormat, rejected: RequestRejected) -> list[str]:
     """The sampling settings that a refusal names, in the order in which they are dropped."""
-    return [setting for setting in _CORE_SETTINGS if setting in fmt.names and rejected.mentions(fmt.names[setting])]
+    return [setting for setting in CORE_SETTINGS if setting in fmt.names and rejected.mentions(fmt.names[setting])]

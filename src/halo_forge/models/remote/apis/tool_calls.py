@@ -18,6 +18,8 @@ from halo_forge.models.wire.chat import SIGNATURE
 from halo_forge.types import JSONObject
 
 UNPARSED_CALL = "The tool call could not be parsed."
+# The finish reasons which say that the model tried to call a tool.
+BROKEN_CALLS = ("malformed_function_call", "function_call_filter", "unexpected_tool_call", "schema_enforcement_failed")
 _BAD_JSON = "The arguments of the tool call are not a valid JSON object."
 
 

@@ -17,13 +17,12 @@ from halo_forge._util.readers.files import Source, open_file, read_text
 from halo_forge.errors import ModelError
 from halo_forge.host import local_path
 from halo_forge.models.base import is_url
-from halo_forge.models.remote.server_kinds import Api
 from halo_forge.models.remote.services import NO_RULES, SERVICES, Rules, Service, named_service, provider_at
 
 BASE_URL, API_KEY = "OPENAI_BASE_URL", "OPENAI_API_KEY"
 EXAMPLE = "http://localhost:8000/v1"
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
-_SELECTABLE_APIS = (Api.CHAT, Api.RESPONSES, Api.MESSAGES)
+_API_PATHS = ("/chat/completions", "/responses", "/messages")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +32,7 @@ class Address:
     base: str  # the URL that paths such as ``/chat/completions`` are appended to; without a trailing slash
     model: str | None  # the server's name for the model; `None` means the server's only model
     is_local: bool  # whether the server runs on this machine, so that no proxy is used
-    api: Api | None = None  # the API that the user selected
+    api_path: str = ""  # of the API that the user selected
     service: Service | None = field(default=None, compare=False)  # if the user wrote ``SERVICE:NAME``
 
     @property
@@ -176,7 +175,6 @@ def _parse_url(url: str, origin: str) -> Address:
     if not host or not is_url(url) or (not has_port and parts.netloc.endswith(":")) or " " in parts.netloc:
         raise ModelError(f"{origin}: not a valid server URL; write for example {EXAMPLE}")
     path = parts.path.rstrip("/") or "/v1"  # the default path of OpenAI-compatible servers
-    api = next((api for api in _SELECTABLE_APIS if path.endswith(api.value)), None)
-    if api is not None:
-        path = path.removesuffix(api.value)
-    return Address(f"{parts.scheme}://{parts.netloc}{path}", parts.fragment or None, host in _LOOPBACK, api)
+    api_path = next(filter(path.endswith, _API_PATHS), "")
+    path = path.removesuffix(api_path)
+    return Address(f"{parts.scheme}://{parts.netloc}{path}", parts.fragment or None, host in _LOOPBACK, api_path)

@@ -23,6 +23,8 @@ from halo_forge.host import shell_join
 from halo_forge.models.base import LLAMACPP_NAMES, OFF_VALUES, SamplingSettings
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.models.prompts.chat_template import ChatTemplate
+from halo_forge.models.remote.apis.chat import CHAT
+from halo_forge.models.remote.apis.completions import COMPLETIONS
 from halo_forge.models.remote.apis.reply import ReplyReader
 from halo_forge.models.remote.connecting.address import Address
 from halo_forge.models.remote.connecting.http import ObjectReader, ServerClient
@@ -36,7 +38,6 @@ from halo_forge.models.remote.server_kinds import (
     OLLAMA,
     OTHER,
     VLLM,
-    Api,
     ServedModel,
     ServerKind,
     kind_of,
@@ -372,7 +373,7 @@ async def _send_test_request(client: ServerClient, model: str, style: PromptStyl
     """Send the smallest request that the model can answer. Returns the model that the reply names."""
     is_chat = style is PromptStyle.CHAT
     prompt: JSONObject = {"messages": [{"role": "user", "content": "Hi"}]} if is_chat else {"prompt": "Hi"}
-    url = client.base + (Api.CHAT if is_chat else Api.COMPLETIONS).value
+    url = client.base + (CHAT if is_chat else COMPLETIONS).path
     body = {"model": model, "max_tokens": MIN_TOKEN_LIMIT, **prompt}
     reader = partial(ReplyReader, 1, MIN_TOKEN_LIMIT, is_chat=is_chat)
     (choice,) = await client.request(url, body, f"model '{model}'", reader)

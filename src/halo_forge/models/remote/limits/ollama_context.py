@@ -49,7 +49,7 @@ class OllamaContext:
         self._lock = asyncio.Lock()  # requests wait for it, because Ollama would load the model again for them
 
         is_chosen = "num_ctx" in self._options or (client.is_local and os.environ.get("OLLAMA_CONTEXT_LENGTH"))
-        can_be_set = fmt.model.has_ollama_api and fmt.api.is_ollama_native
+        can_be_set = fmt.model.has_ollama_api and fmt.api.is_native
         self.grows = can_be_set and not is_chosen and settings.max_total_tokens > USUAL_ANSWER_TOKENS
         self._needs_default = self.grows
         self.tokens: int | None = None

@@ -22,10 +22,10 @@ from halo_forge.models.remote.failures import AnswerFailed, Failure, RequestReje
 from halo_forge.models.remote.limits.limit_search import MAX_CONTROLS, LimitSearch, stated_limit
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.sender import Sender, tokens_left
-from halo_forge.models.remote.server_kinds import MIN_TOKEN_LIMIT, Api, Overflow
+from halo_forge.models.remote.server_kinds import MIN_TOKEN_LIMIT, Overflow
 from halo_forge.models.remote.server_limits import SLACK_TOKENS, ServerLimits
 from halo_forge.models.token_limit import ANSWER_TOKENS
-from halo_forge.types import FinishReason, PromptStyle
+from halo_forge.types import FinishReason
 
 
 class PromptTooLong(Exception):
@@ -110,9 +110,7 @@ class RequestLimit:
             return limit
 
         allows_rest = self.fmt.model.kind.overflow is Overflow.NEEDS_NO_LIMIT and self._room() < self._wanted
-        # A completion's default is 16 tokens, and the Messages API has none.
-        is_optional = self.fmt.style is PromptStyle.CHAT and self.fmt.api is not Api.MESSAGES
-        may_omit = is_optional and server.may_omit(limit + self.prompt.written_tokens)
+        may_omit = not self.fmt.api.needs_limit and server.may_omit(limit + self.prompt.written_tokens)
         return None if (server.books or allows_rest) and may_omit else limit
 
     def _highest(self) -> int:
