@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from halo_forge.types.sample import SampleKey
-from halo_forge.types.thinking import ThinkingWatch
+from halo_forge.types.thinking import THINK, ThinkingWatch
 
 # A shorter start is generated again after a stop. That costs little, and keeps a quick deterministic run's texts.
 _KEPT_TOKENS, _KEPT_AFTER_S = 512, 20.0
@@ -64,6 +64,14 @@ class AnswerSoFar:
             token_ids=earlier.token_ids + self.token_ids,
             is_addition=False,
         )
+
+    def as_cut(self) -> tuple[str, str | None, int | None]:
+        """Its text, reasoning and thinking tokens, as a server or an engine would have returned them at a limit."""
+        # Some servers send cut thinking once more as the text.
+        if self.thought and self.thought.lstrip().startswith(self.text.strip()):
+            return THINK.opening + self.thought, None, self.think_tokens
+        # For thinking in the text, a count would say that it came apart.
+        return self.text, self.thought or None, None if self.is_thinking else self.think_tokens
 
     @property
     def progress(self) -> AnswerProgress:
@@ -219,6 +227,12 @@ class RunningAnswers:
     def enter(self, answer: RunningAnswer) -> None:
         with self._lock:
             self._answers[answer.start.key] = answer
+
+    def so_far(self, key: SampleKey) -> AnswerSoFar | None:
+        """The whole of a running answer."""
+        with self._lock:
+            answer = self._answers.get(key)
+            return None if answer is None else answer.since(0, 0)[0].after(answer.start)
 
     def end(self, key: SampleKey) -> int:
         """Remove an answer that is stored elsewhere now. Returns its tokens from earlier sessions."""

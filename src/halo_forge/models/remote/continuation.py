@@ -1,10 +1,7 @@
-"""Has a server continue an answer that was cut (`Prompt.written`), and joins the two parts.
-
-A completion is continued by a longer prompt, and a chat by a last message of the assistant (a prefill). Many servers
-ignore a prefill and answer anew, or close its thinking, and none says so. `is_possible` therefore tests the server.
+"""Has a server continue an answer that was cut (`Prompt.written`), and joins the two parts. `prefills` says if it can.
 
 An answer that a stop has interrupted (`Anomaly.CONTINUED`) is never returned as it is. It is drawn again if the server
-does not continue it.
+does not continue it. A stream that breaks is such a stop, and its answer is continued as soon as the server is back.
 
 An answer that only our own choice of request has cut is finished at once, or gets no verdict.
 """
@@ -13,27 +10,26 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from halo_forge.answers.opened_thinking import Opening, is_unmarked
-from halo_forge.models.messages import Message, Prompt, Reply, Request
+from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.prompts import prompting
-from halo_forge.models.remote.apis.reply import Choice
-from halo_forge.models.remote.requesting import Budget, Draft, Requester
-from halo_forge.models.remote.server_kinds import LLAMACPP, Overflow
+from halo_forge.models.remote.prefills import OPEN_THINKING, Prefills, parts_of
+from halo_forge.models.remote.requesting import Budget, Draft, Interrupted, Keeper, Requester
+from halo_forge.models.remote.running import as_written
+from halo_forge.models.remote.server_kinds import Overflow
 from halo_forge.models.remote.server_limits import SLACK_TOKENS
 from halo_forge.types import Anomaly, FinishReason, PromptStyle, thinking
 from halo_forge.types.plan import total
+from halo_forge.types.running import AnswerSoFar, RunningAnswers
 
 _log = logging.getLogger(__name__)
 
-_TEST_TOKENS, _CONTINUED_TEST_TOKENS = 32, 4
 _FREE_DRAWS = 20
-_TEST_CUTS = 3  # at a near tie, even a server that continues may take another token
-_BEFORE_WORD = re.compile(r"(?<=\S)(?= [^\W\d])")  # every tokenizer starts a new token here
 _MIN_READ_SHARE = 0.8  # of the cut answer's tokens, which the server has to count as a part of the prompt
-_OPEN_THINKING = thinking.THINK.opening  # starts the text of a reply that has only thinking
 
 
 class Continuation:
@@ -41,85 +37,88 @@ class Continuation:
 
     def __init__(self, requester: Requester) -> None:
         self._requester = requester
-        self._is_possible: bool | None = None
-        self._trims = False  # whether the chat template drops white space at the end of a prefill
-        self._shows_start_mark = False  # whether a reply has come with one, so that no template has written it
+        self._prefills = Prefills(requester)
         self._has_warned = False
-        self._test_lock = asyncio.Lock()
         self._preparing = 0  # the stored answers whose continuation still needs short requests
         self._all_prepared = asyncio.Event()
         self._all_prepared.set()
 
     async def is_possible(self, prompt: Prompt) -> bool:
         """Whether the server continues the start of its own greedy answer to `prompt` as it did before."""
-        async with self._test_lock:
-            if self._is_possible is None:
-                is_completion = self._requester.format.style is PromptStyle.COMPLETION
-                greedy = replace(prompt, written=None, sampling=replace(prompt.sampling, temperature=0.0))
-                self._is_possible = is_completion or await self._test(greedy)
-        return bool(self._is_possible)
-
-    async def _test(self, prompt: Prompt) -> bool | None:
-        if (whole := await self._requester.ask_once(prompt, _TEST_TOKENS)) is None:
-            return None  # this says nothing about prefills, so the next cut answer repeats the test
-        thought, said = _parts(whole)
-        self._shows_start_mark = not prompt.answer_start and thinking.thinks(said)
-        text = said.removeprefix(prompt.answer_start) or thought
-        opening = None if prompt.answer_start else await self._requester.opened_thinking.find(prompt, may_ask=False)
-        is_thinking = not thought and self._ends_in_thinking(said, opening)
-
-        async def continued(start: str) -> Choice | None:
-            prefilled = self._prefilled(prompt, *((thought, start) if said else (start, "")), is_thinking=is_thinking)
-            return await self._requester.ask_once(prefilled, _CONTINUED_TEST_TOKENS)
-
-        for cut in [found.start() for found in _BEFORE_WORD.finditer(text)][-_TEST_CUTS:]:
-            start, expected = text[:cut], text[cut:]
-            if (choice := await continued(start)) is None:
-                return False
-            rest = _parts(choice)[bool(said)].removeprefix(prompt.answer_start + start)
-            if rest.strip() and (expected.startswith(rest) or rest.startswith(expected)):
-                spaced = await continued(f"{start} \n \t\n")
-                self._trims = spaced is not None and spaced.usage.prompt == choice.usage.prompt
-                return True
-        return False
+        return await self._prefills.are_continued(prompt)
 
     async def answer(self, request: Request) -> list[Reply]:
         """All samples of a request. The reply to a prompt with a cut answer has the whole text."""
-        prompt = replace(request.prompt, written=None)
+        prompt = replace(request.prompt, written=None, running=request.prompt.running or RunningAnswers())
+        if request.prompt.written is not None:
+            return [await self._resumed(prompt, request.prompt.written)]
+
+        await self._all_prepared.wait()
         budget = self._requester.new_budget()
-        if (written := request.prompt.written) is None:
-            await self._all_prepared.wait()
-            drafts = await self._requester.answer(request, budget)
-        else:
-            prepared = await self._prepared(prompt, written)
-            draft = None if prepared is None else await self._continued(prompt, prepared, budget)
-            drafts = [draft or await self._not_continued(prompt, written, budget)]
+        try:
+            drafts = await self._requester.answer(replace(request, prompt=prompt), budget, self._keeper(prompt))
+        except Interrupted as broken:
+            return await self._after_break(prompt, request.indices, broken)
+        return [await self._marked(prompt, draft, replace(budget)) for draft in drafts]
+
+    def _keeper(self, prompt: Prompt) -> Keeper:
+        async def can_continue(kept: AnswerSoFar) -> bool:
+            with self._holding_new_answers():
+                return not prompt.tools and await self._can_continue(prompt, as_written(kept))
+
+        return can_continue
+
+    async def _after_break(self, prompt: Prompt, indices: range, broken: Interrupted) -> list[Reply]:
+        """The samples of a broken stream, each from a request of its own."""
+        kept = {answer.index: answer for answer in broken.answers}
+
+        async def sample(index: int) -> Reply:
+            if index not in kept:
+                return (await self.answer(Request(prompt, index)))[0]
+            return await self._resumed(prompt, as_written(kept[index]))
 
         replies = []
-        for draft in drafts:
-            reply = await self._finished(prompt, draft, own := replace(budget))
-            if own.has_broken_off:
-                reply = replace(reply, anomalies=(*(reply.anomalies or ()), Anomaly.REDRAWN))
-            replies.append(reply)
+        for result in await asyncio.gather(*map(sample, indices), return_exceptions=True):
+            if isinstance(result, BaseException):
+                raise result
+            replies.append(result)
         return replies
 
-    async def _prepared(self, prompt: Prompt, written: Reply) -> Reply | None:
-        """A stored answer after the short requests that continuing needs; ``None`` if the server does not continue.
+    async def _resumed(self, prompt: Prompt, written: Reply) -> Reply:
+        budget = self._requester.new_budget()
+        prepared = await self._prepared(prompt, written)
+        draft = None if prepared is None else await self._continued(prompt, prepared, budget)
+        return await self._marked(prompt, draft or await self._not_continued(prompt, written, budget), budget)
 
-        New answers wait meanwhile. In the server's queue, each short request would otherwise wait for all of them, and
-        the oldest sample would end last.
-        """
-        self._preparing += 1
-        self._all_prepared.clear()
-        try:
-            if not await self.is_possible(prompt):
+    async def _marked(self, prompt: Prompt, draft: Draft, budget: Budget) -> Reply:
+        reply = await self._finished(prompt, draft, budget)
+        return _with_anomaly(reply, Anomaly.REDRAWN) if budget.has_broken_off else reply
+
+    async def _can_continue(self, prompt: Prompt, written: Reply) -> bool:
+        if not await self.is_possible(prompt):
+            return False
+        thought, said, opening = await self._start_of(prompt, written)
+        in_thinking = bool(thought and not said) or self._prefills.ends_in_thinking(said, opening)
+        return not in_thinking or await self._prefills.are_continued(prompt, in_thinking=True)
+
+    async def _prepared(self, prompt: Prompt, written: Reply) -> Reply | None:
+        """A stored answer after the short requests that continuing needs; ``None`` if the server does not continue."""
+        with self._holding_new_answers():
+            if not await self._can_continue(prompt, written):
                 return None
-            await self._opening_of(prompt, written)  # the requester remembers it
             if not _was_stopped(written) or written.prompt_tokens is not None:
                 return written
             # A server counts at the end of its stream.
             counted = await self._requester.ask_once(prompt, self._requester.format.min_token_limit)
             return replace(written, prompt_tokens=None if counted is None else counted.usage.prompt)
+
+    @contextmanager
+    def _holding_new_answers(self) -> Iterator[None]:
+        """In the server's queue, a short request would wait for them all, and the oldest sample would end last."""
+        self._preparing += 1
+        self._all_prepared.clear()
+        try:
+            yield
         finally:
             self._preparing -= 1
             if not self._preparing:
@@ -156,22 +155,35 @@ class Continuation:
         return draft
 
     async def _continued(self, prompt: Prompt, written: Reply, budget: Budget) -> Draft | None:
-        """The cut answer with its rest; ``None`` if the server does not continue it."""
-        if not await self.is_possible(prompt):
-            return None
+        """The cut answer with its rest; ``None`` if the server does not continue it.
+
+        Each broken stream has added to the answer, so only the token limit bounds their number.
+        """
+        while await self._can_continue(prompt, written):
+            try:
+                if not _was_stopped(written):
+                    return await self._with_rest(prompt, written, budget)
+                # The server streams all its tokens, so a retry discards at most a few, and counts as no new draw.
+                draft = await self._with_rest(prompt, written, self._requester.new_budget())
+            except Interrupted as broken:
+                written = replace(as_written(broken.answers[0]), prompt_tokens=written.prompt_tokens)
+            else:
+                if draft is None or draft.reply.error is not None:  # a new draw shows whether the model is at fault
+                    return None
+                return replace(draft, reply=_with_anomaly(draft.reply, Anomaly.CONTINUED))
+        return None
+
+    async def _with_rest(self, prompt: Prompt, written: Reply, budget: Budget) -> Draft | None:
         requester = self._requester
         requester.checks.obeys_thinking = True  # that was checked for the start, and the rest need not think
-        thought, said = _parts(written) if requester.format.style is PromptStyle.CHAT else ("", written.text)
-        opening = await self._opening_of(prompt, written)
-        if opening is not None:  # the thinking comes as text, and the template writes its start mark again
-            thought, said = "", written.text.removeprefix(opening.marks.opening)
-        is_thinking = self._ends_in_thinking(said, opening)
-        if self._trims:  # the model writes that white space again
+        thought, said, opening = await self._start_of(prompt, written)
+        is_thinking = self._prefills.ends_in_thinking(said, opening)
+        if self._prefills.trims:  # the model writes that white space again
             thought, said = (thought, said.rstrip()) if said else (thought.rstrip(), "")
 
         start = replace(written, text=said, reasoning=thought)
-        prefilled = self._prefilled(replace(prompt, written=start), thought, said, is_thinking=is_thinking)
-        (draft,) = await requester.answer(Request(prefilled, written.index), budget)
+        prefilled = self._prefills.prompt_with(replace(prompt, written=start), thought, said, is_thinking=is_thinking)
+        (draft,) = await requester.answer(Request(prefilled, written.index), budget, self._keeper(prompt))
         rest = draft.reply
         if rest.error is not None:
             return draft
@@ -180,11 +192,13 @@ class Continuation:
             return Draft(replace(written, text=text, style=rest.style, anomalies=(Anomaly.CONTEXT_FULL,)))
         if rest.refusal is not None or not _has_read(written, rest):
             return None
+        if said and not is_thinking and _is_taken_for_thinking(rest, thought):
+            return None
         if _was_stopped(written):
             written = _recounted(written, rest)
 
         if is_thinking and (rest.reasoning or rest.think_tokens):  # the server has got a parser since
-            thought, said = said.removeprefix(_OPEN_THINKING), ""
+            thought, said = said.removeprefix(OPEN_THINKING), ""
         whole = _joined(written, thought, said, rest)
         if opening is not None:
             whole = replace(whole, text=opening.restored(whole.text, whole.finish_reason))
@@ -192,19 +206,21 @@ class Continuation:
                 return None
         return replace(draft, reply=_with_early_end(whole, prompt))
 
+    async def _start_of(self, prompt: Prompt, written: Reply) -> tuple[str, str, Opening | None]:
+        """A cut answer's thinking and text as the server has sent them, and how its template has opened the text."""
+        if (opening := await self._opening_of(prompt, written)) is not None:  # the template writes that mark again
+            return "", written.text.removeprefix(opening.marks.opening), opening
+        thought, said = parts_of(written) if self._requester.format.style is PromptStyle.CHAT else ("", written.text)
+        return thought, said, None
+
     async def _opening_of(self, prompt: Prompt, written: Reply) -> Opening | None:
         """How the server's texts start, if a cut answer may be thinking that its chat template has opened."""
         if self._requester.format.style is not PromptStyle.CHAT or prompt.answer_start:
             return None
         if written.reasoning or thinking.read(written.text).answer_start:
             return None
-        is_known = bool(written.think_tokens) or self._shows_start_mark
+        is_known = bool(written.think_tokens) or self._prefills.shows_start_mark
         return await self._requester.opened_thinking.find(prompt, may_ask=not is_known)
-
-    def _ends_in_thinking(self, said: str, opening: Opening | None) -> bool:
-        """Whether a chat answer's text is unfinished thinking, which no parser has taken out of it."""
-        is_chat = self._requester.format.style is PromptStyle.CHAT
-        return is_chat and (thinking.has_unfinished_thinking(said) or (opening is not None and is_unmarked(said)))
 
     async def _drawn_again(self, prompt: Prompt, cut: Reply, budget: Budget) -> Draft:
         """Draw until an answer is at least as long as the cut one, or the budget is used up.
@@ -233,31 +249,9 @@ class Continuation:
             _log.warning("the server did not continue an answer to '%s'; such answers stay cut", prompt.id)
         return Draft(replace(written, style=self._requester.format.style))
 
-    def _prefilled(self, prompt: Prompt, thought: str, said: str, *, is_thinking: bool) -> Prompt:
-        """The prompt that continues an answer. `is_thinking` says that `said` is unfinished thinking."""
-        if is_thinking and self._requester.format.model.kind is LLAMACPP:  # it closes the thinking before any content
-            marks = thinking.marks_of(said)
-            thought, said = said if marks is None else said.partition(marks.start)[2].removeprefix("\n"), ""
 
-        field = self._requester.format.api.thought_field
-        prefill = Message("assistant", prompt.answer_start + said, echo={field: thought} if thought else None)
-        earlier = prompt.messages[:-1] if prompt.answer_start else prompt.messages
-        return replace(
-            prompt,
-            messages=(*earlier, prefill),
-            text=prompt.text + said,
-            ends_before_code=False,
-            program_end=None,
-            chat_stop=() if is_thinking or (thought and not said) else prompt.chat_stop,
-        )
-
-
-def _parts(answer: Reply | Choice) -> tuple[str, str]:
-    """The thinking that the server has sent apart, and the text after it."""
-    has_only_thought = answer.text.startswith(_OPEN_THINKING) and thinking.has_unfinished_thinking(answer.text)
-    if has_only_thought and answer.usage.thinking:  # without a count, it came as text
-        return answer.text.removeprefix(_OPEN_THINKING), ""
-    return answer.reasoning or "", answer.text
+def _with_anomaly(reply: Reply, anomaly: Anomaly) -> Reply:
+    return replace(reply, anomalies=(*(reply.anomalies or ()), anomaly))
 
 
 def _was_stopped(written: Reply) -> bool:
@@ -292,7 +286,7 @@ def _is_as_long(draft: Draft, cut: Reply) -> bool:
         return True  # the server gives no more
     if again.n_tokens and cut.n_tokens and Anomaly.TOKENS_ESTIMATED not in (again.anomalies or ()):
         return again.n_tokens >= cut.n_tokens  # the thinking may be hidden
-    return sum(map(len, _parts(again))) >= sum(map(len, _parts(cut)))
+    return sum(map(len, parts_of(again))) >= sum(map(len, parts_of(cut)))
 
 
 def _has_read(written: Reply, rest: Reply) -> bool:
@@ -302,9 +296,15 @@ def _has_read(written: Reply, rest: Reply) -> bool:
     return rest.prompt_tokens >= (written.prompt_tokens or 0) + _MIN_READ_SHARE * (written.n_tokens or 0)
 
 
+def _is_taken_for_thinking(rest: Reply, thought: str) -> bool:
+    """Whether the server's parser has returned the rest of a text as thinking. Some repeat the earlier `thought`."""
+    more_thought, more_said = parts_of(rest)
+    return not more_said.strip() and more_thought.strip() not in thought
+
+
 def _joined(written: Reply, thought: str, said: str, rest: Reply) -> Reply:
     """The whole answer, with the counts of one that was never cut."""
-    more_thought, more_said = _parts(rest)
+    more_thought, more_said = parts_of(rest)
     think_tokens = written.think_tokens
     if not said:
         thought += more_thought.removeprefix(thought)  # some servers repeat the prefill
@@ -314,7 +314,7 @@ def _joined(written: Reply, thought: str, said: str, rest: Reply) -> Reply:
     first, last = written.latency, rest.latency
     return replace(
         rest,
-        text=_OPEN_THINKING + thought if has_only_thought else said,
+        text=OPEN_THINKING + thought if has_only_thought else said,
         reasoning=None if has_only_thought else thought or None,
         n_tokens=total([written.n_tokens, rest.n_tokens]),
         think_tokens=think_tokens,

@@ -9,7 +9,7 @@ from __future__ import annotations
 import email.utils
 import re
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
 from http import HTTPStatus
@@ -18,6 +18,7 @@ from typing import Any
 from halo_forge.errors import EngineError, GenerationStopped, ModelError
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.types import JSONObject
+from halo_forge.types.running import AnswerSoFar
 
 _MAX_MESSAGE_CHARS = 300  # a server's message is truncated to this length
 _MAX_PAGE_BYTES = 10_000  # how much of a non-JSON reply, such as an HTML error page, is read
@@ -99,6 +100,7 @@ class RequestRejected(Exception):
         context: length of the model's context, if the server reports it.
         is_paid: whether the model may have written tokens before it.
         has_broken_off: whether `may_be_billed` holds, which only the sender can tell.
+        unfinished: the answers that the stream had started, which the sender adds too.
     """
 
     def __init__(self, status: int, message: str, details: JSONObject, request: str) -> None:
@@ -110,6 +112,7 @@ class RequestRejected(Exception):
         self.code: str = next((details[key] for key in ("code", "type") if isinstance(details.get(key), str)), "")
         self.has_no_quota = _NO_QUOTA_CODE in (details.get("code"), details.get("type"))
         self.is_paid = self.has_broken_off = False
+        self.unfinished: Sequence[AnswerSoFar] = ()
         self.param = details.get("param")
         self.prompt_tokens = count_in(details, "n_prompt_tokens")
         self._unquoted_message = _without_quotations(message, request)
@@ -202,6 +205,7 @@ class TransientError(Exception):
     may_be_refusal: bool = False  # whether the server stated the error itself, and this request may be its cause
     is_paid: bool = False  # whether the model may have written tokens before it
     has_broken_off: bool = False  # true for a time-out; the sender sets it if `may_be_billed` holds
+    unfinished: Sequence[AnswerSoFar] = ()  # the answers that the stream had started; the sender sets them
     at: float = field(default_factory=time.monotonic)
 
 

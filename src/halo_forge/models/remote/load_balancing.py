@@ -1,7 +1,8 @@
 """Balances requests over several servers that have the same model. Each server gets work as fast as it answers.
 
 A sample's seed does not depend on the server, so a run can be resumed with other servers. A server that fails is
-dropped if others still answer, and they take over its requests. If no server answers, all are retried for some minutes.
+dropped if others still answer, and they take over its requests and continue its answers. If no server answers, all are
+retried for some minutes.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from halo_forge.models.prompts.prompt_style import WITHOUT_TEMPLATE, PromptChoic
 from halo_forge.models.remote.connecting.address import Address
 from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
 from halo_forge.models.remote.engine import OpenAIEngine
+from halo_forge.models.remote.running import MIN_KEPT_TOKENS, as_written
 from halo_forge.models.request_pool import POLL_S, join_threads, start_thread
 from halo_forge.types import JSONObject, SampleKey
 
@@ -214,7 +216,8 @@ class Dispatcher:
 
     def _requeue(self, engine: _Replier) -> None:
         with self._condition:
-            self._unassigned += self._pending[engine].values()
+            pending = self._pending[engine].values()
+            self._unassigned += map(_with_running_answer, pending) if self._are_servers else pending
             self._pending[engine].clear()
             self._condition.notify_all()
 
@@ -270,6 +273,17 @@ class Dispatcher:
             with suppress(queue.Full):
                 self._results.put(item, timeout=POLL_S)
                 return
+
+
+def _with_running_answer(request: Request) -> Request:
+    """The request for one sample, with what a failed server has written of it."""
+    prompt = request.prompt
+    if prompt.running is None or prompt.tools:
+        return request
+    stopped = prompt.running.so_far((prompt.id, request.first_index))
+    if stopped is None or stopped.n_tokens < prompt.written_tokens + MIN_KEPT_TOKENS:
+        return request
+    return replace(request, prompt=replace(prompt, written=as_written(stopped)))
 
 
 class _LinkedEvent(threading.Event):

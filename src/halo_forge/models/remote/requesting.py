@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from http import HTTPStatus
@@ -45,11 +45,13 @@ from halo_forge.models.remote.failures import (
 from halo_forge.models.remote.limits.ollama_context import OllamaContext
 from halo_forge.models.remote.limits.request_limit import PromptTooLong, RequestLimit
 from halo_forge.models.remote.refusals import GeneralRefusalTest, RefusalTest, Refused
+from halo_forge.models.remote.running import MIN_KEPT_TOKENS
 from halo_forge.models.remote.sender import Sender, control_question, tokens_left
 from halo_forge.models.remote.server_kinds import GATEWAY_FIELDS, LM_STUDIO, OLLAMA
 from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.spending import Spending
 from halo_forge.types import FinishReason, PromptStyle, thinking
+from halo_forge.types.running import AnswerSoFar
 from halo_forge.types.usage import NO_TOKENS, Latency, Usage
 
 _log = logging.getLogger(__name__)
@@ -83,6 +85,17 @@ class Draft:
     has_outgrown_context: bool = False  # whether a context has cut it that we have made longer since
 
 
+type Keeper = Callable[[AnswerSoFar], Awaitable[bool]]  # says whether the answer of a broken stream can be continued
+
+
+class Interrupted(Exception):
+    """A stream has broken off after it added enough to these `answers` to continue them."""
+
+    def __init__(self, answers: list[AnswerSoFar]) -> None:
+        super().__init__()
+        self.answers = answers
+
+
 @dataclass(slots=True)
 class _Attempts:
     """What has happened to one request so far."""
@@ -97,6 +110,7 @@ class _Attempts:
     echo: EchoRules | None = None  # other rules for earlier thinking, while they are tried
     rejections: int = 0
     breaks: int = 0
+    unfinished: Sequence[AnswerSoFar] = ()  # what the current attempt has left of its answers
     is_blocked: bool = False  # whether it gets HTTP 403, while a control request is answered
 
 
@@ -156,17 +170,18 @@ class Requester:
     def new_budget(self) -> Budget:
         return Budget(self._client.retry.max_failed_answers)
 
-    async def answer(self, request: Request, budget: Budget) -> list[Draft]:
+    async def answer(self, request: Request, budget: Budget, keeper: Keeper | None = None) -> list[Draft]:
         """Get all samples of one request from the server, with retries.
 
         Raises:
+            Interrupted: a retry would discard a running answer that `keeper` can continue.
             ModelError: the server refuses something that the user has to change.
             GenerationStopped: the spending limit is reached, or the server takes no more requests.
             EngineError: the server is down.
         """
         await self._fit_context(request.prompt)
         try:
-            fmt, choices = await self._send_until_answered(request, budget)
+            fmt, choices = await self._send_until_answered(request, budget, keeper)
         except NoAnswer as error:
             return list(map(Draft, self._error_replies(request, str(error))))
         except Refused as refused:
@@ -274,11 +289,14 @@ class Requester:
                 if again is not None and again.usage.prompt is not None:
                     self.checks.counts_whole_prompts = has_too_few_tokens(again, text)
 
-    async def _send_until_answered(self, request: Request, budget: Budget) -> tuple[RequestFormat, list[Choice]]:
+    async def _send_until_answered(
+        self, request: Request, budget: Budget, keeper: Keeper | None
+    ) -> tuple[RequestFormat, list[Choice]]:
         """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
         backoff = self._sender(self.format).backoff(request)
         attempts = _Attempts(request, budget, backoff, self._refusal_test(request), self.format)
         while budget.attempts > 0:
+            had_broken_off, attempts.unfinished = budget.has_broken_off, ()
             async with self._throttle.slot(alone=attempts.breaks >= _BREAKS_BEFORE_ALONE) as is_alone:
                 attempts.concurrency = 1 if is_alone else self._throttle.limit
                 try:
@@ -289,14 +307,24 @@ class Requester:
                     choices = await self._after_rejection(attempts, rejected)
                 except TransientError as error:
                     await self._after_error(attempts, error, is_alone=is_alone)
-                    continue
+                    choices = None
 
             if choices is not None:
                 if is_alone:
                     self._throttle.note_answer_alone()
                 self._keep_echo(attempts.echo)
                 return attempts.fmt, [replace(choice, concurrency=attempts.concurrency) for choice in choices]
+            if keeper is not None and (kept := await self._kept(attempts.unfinished, keeper)):
+                budget.has_broken_off = had_broken_off
+                raise Interrupted(kept)
         raise NoAnswer(f"no attempt gave a whole answer: {budget.last_failure}")
+
+    async def _kept(self, unfinished: Sequence[AnswerSoFar], keeper: Keeper) -> list[AnswerSoFar]:
+        kept = [one for one in unfinished if one.request_tokens >= MIN_KEPT_TOKENS and await keeper(one)]
+        # A server that continues an answer has shown all of it, so the estimate for hidden tokens was too high.
+        if tokens := {one.request: one.request_tokens for one in kept if one.request is not None}:
+            self._spending.recount(tokens)
+        return kept
 
     async def _attempt(self, attempts: _Attempts) -> list[Choice] | None:
         """Send the request once. Returns ``None`` if it has to be sent with another limit, context or stops."""
@@ -313,7 +341,7 @@ class Requester:
             choices = await limit.sender.send(request, await limit.choose(), held_back)
         except (RequestRejected, TransientError) as failure:
             attempts.budget.attempts -= failure.is_paid
-            attempts.budget.last_failure = failure.message
+            attempts.budget.last_failure, attempts.unfinished = failure.message, failure.unfinished
             attempts.budget.has_broken_off |= failure.has_broken_off and isinstance(failure, TransientError)
             if isinstance(failure, RequestRejected) and failure.is_about_context and await self._outgrow_context(fmt):
                 return None

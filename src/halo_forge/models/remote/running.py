@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from halo_forge.models.messages import Request
-from halo_forge.types.running import RunningAnswer
+from halo_forge.models.messages import Reply, Request
+from halo_forge.types import Anomaly, FinishReason
+from halo_forge.types.running import AnswerSoFar, RunningAnswer
+
+MIN_KEPT_TOKENS = 32  # fewer of a broken stream are written again, which costs less than the test of the server
 
 
 class StreamReport:
@@ -38,6 +41,12 @@ class StreamReport:
             answer.counted_tokens = len(token_ids)
         answer.add(text, thought)
 
+    def so_far(self) -> list[AnswerSoFar]:
+        """The answers to which this stream has added, each from its very start."""
+        record = self._request.prompt.running
+        answers = (record and record.so_far(answer.start.key) for answer in self._answers.values())
+        return [answer for answer in answers if answer]
+
     def _begin(self, offset: int, *, has_parser: bool) -> RunningAnswer:
         prompt = self._request.prompt
         start = prompt.answer_so_far(self._request.first_index + offset)
@@ -45,3 +54,17 @@ class StreamReport:
             start = replace(start, request=self._booking)
         is_opened = not (has_parser or start.thought or (prompt.answer_start and prompt.written is None))
         return RunningAnswer(prompt.running, start, self._held_back, self._opening if is_opened else "")
+
+
+def as_written(stopped: AnswerSoFar) -> Reply:
+    """A running answer as the `Prompt.written` that continues it."""
+    text, reasoning, think_tokens = stopped.as_cut()
+    return Reply(
+        *stopped.key,
+        text,
+        finish_reason=FinishReason.LENGTH,
+        n_tokens=stopped.n_tokens,
+        think_tokens=think_tokens,
+        reasoning=reasoning,
+        anomalies=(Anomaly.CONTINUED,),
+    )

@@ -86,7 +86,12 @@ class Sender:
             if request.prompt.running is not None and not is_test:
                 opening = self.opened_thinking.known if self.fmt.style is PromptStyle.CHAT else None
                 reader.report = StreamReport(request, booking.id, opening.marks.opening if opening else "", held_back)
-            choices = await self._post(request, body, reader, booking)
+            try:
+                choices = await self._post(request, body, reader, booking)
+            except (RequestRejected, TransientError) as failure:
+                failure.unfinished = () if reader.report is None else reader.report.so_far()
+                raise
+
             seconds = round(min(booking.seconds, choices[0].seconds or math.inf), 4)  # without the wait in its queue
             is_short = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
             if (tokens := choices[0].usage.completion) and not (is_test or is_short):

@@ -24,6 +24,14 @@ class Overflow(Enum):
     CUTS_PROMPT = auto()
 
 
+class ThoughtPlace(Enum):
+    """Where a prefill has to have the thinking."""
+
+    AS_IT_CAME = auto()
+    FIELD = auto()  # the server closes the thinking before any content
+    CONTENT = auto()  # it appends the content to the prompt, and drops the other fields
+
+
 @dataclass(frozen=True, slots=True)
 class ServerKind:
     """A server program, such as vLLM or Ollama, and the features of its API."""
@@ -39,6 +47,9 @@ class ServerKind:
     think_budget: str | None = None
     # request fields that make the server continue a prefilled answer; `None` if it is not known to support that
     prefill_fields: Mapping[str, object] | None = None
+    thought_place: ThoughtPlace = ThoughtPlace.AS_IT_CAME
+    # further fields for a prefill without thinking, without which its parser takes the rest for thinking
+    unparsed_fields: Mapping[str, object] = field(default_factory=dict)
     # whether it passes ``chat_template_kwargs`` to the model's chat template
     renders_template: bool = False
     tool_advice: str = "choose a model that can call tools"  # shown to the user if tool calls fail
@@ -72,6 +83,7 @@ LLAMACPP = ServerKind(
     overflow=Overflow.LOWERS_LIMIT,
     has_props=True,
     prefill_fields={},
+    thought_place=ThoughtPlace.FIELD,
     renders_template=True,
     tool_advice="start it with --jinja, and with --chat-template-file if the model's own template ignores tools",
 )
@@ -99,6 +111,8 @@ SGLANG = ServerKind(
     overflow=Overflow.NEEDS_NO_LIMIT,
     extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
     prefill_fields={"continue_final_message": True},
+    thought_place=ThoughtPlace.CONTENT,
+    unparsed_fields={"separate_reasoning": False},
     renders_template=True,
     tool_advice="start it with the --tool-call-parser that fits the model",
 )

@@ -100,17 +100,15 @@ def _question(problem: Problem) -> str:
 
 def _as_cut(stopped: AnswerSoFar, cut: Sample | None) -> Sample:
     """A kept answer, as a server or an engine would have returned it at a token limit."""
-    # Some servers send cut thinking once more as the text.
-    has_only_thought = bool(stopped.thought) and stopped.thought.lstrip().startswith(stopped.text.strip())
-    has_thinking_in_text = stopped.is_thinking and not has_only_thought  # a count would say that it came apart
+    text, reasoning, think_tokens = stopped.as_cut()
     return Sample(
         *stopped.key,
-        text=thinking.THINK.opening + stopped.thought if has_only_thought else stopped.text,
+        text=text,
         finish_reason=FinishReason.LENGTH,
         n_tokens=len(stopped.token_ids) or stopped.n_tokens,
         prompt_tokens=None if cut is None else cut.prompt_tokens,
         token_ids=stopped.token_ids or None,
-        think_tokens=None if has_thinking_in_text else stopped.think_tokens,
-        reasoning=None if has_only_thought else stopped.thought or None,
+        think_tokens=think_tokens,
+        reasoning=reasoning,
         anomalies=(Anomaly.CONTINUED,),
     )

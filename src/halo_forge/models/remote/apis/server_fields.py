@@ -58,7 +58,10 @@ def _llama_server_fields(settings: SamplingSettings) -> JSONObject:
 
 def prefill_fields(model: ServedModel, prompt: Prompt) -> JSONObject:
     """The fields that make the server continue the last message, if that is the start of the answer."""
-    return dict(model.kind.prefill_fields or {}) if prompt.answer_start or prompt.written else {}
+    kind, last = model.kind, prompt.messages[-1]
+    if last.role != "assistant":
+        return {}
+    return {**(kind.prefill_fields or {}), **({} if last.echo else kind.unparsed_fields)}
 
 
 def control_fields(model: ServedModel, name: str, value: float) -> JSONObject:
