@@ -27,6 +27,7 @@ CARD = "NVIDIA GeForce RTX 4060"
         ({"CUDA0": CARD, "CUDA1": CARD, "Vulkan0": CARD, "Vulkan1": CARD}, ["CUDA0", "CUDA1"]),
         ({"ROCm0": "Radeon 8060S Graphics", "Vulkan0": "Radeon 8060S Graphics (RADV GFX1151)"}, ["ROCm0"]),
         ({"Vulkan0": CARD, "Vulkan7": "a new chip"}, ["Vulkan0"]),
+        ({"Vulkan0": "Radeon 8065S Graphics", "Vulkan1": "NVIDIA GB10", "Vulkan2": CARD}, ["Vulkan2"]),
         ({}, []),
     ],
 )

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
 import pytest
 from gguf import GGUFWriter
 
-from halo_forge.models.llamacpp import kv_cache
+from halo_forge.models.llamacpp import kv_cache, shared_memory, sizing
 from halo_forge.models.llamacpp.build import Gpu, ServerPlan
 from halo_forge.models.llamacpp.library import parameters
 from halo_forge.models.llamacpp.long_context import with_long_context
@@ -69,6 +70,37 @@ def test_an_agent_gets_the_context_that_fits_beside_the_weights(
     short = ServerPlan(tmp_path / "header.gguf", 32_768, 4, LlamaOptions(slots=slots), (Gpu("CUDA0", free_gib << 30),))
     plan = with_long_context(short, header)
     assert (plan.context, plan.slots) == expected
+
+
+@pytest.mark.parametrize(
+    ("reported", "own", "main", "free", "available"),
+    [(120, 0, 128, 120, 120), (120, 0, 128, 24, 24), (112, 96, 32, 4, 100), (100, None, 16, 8, 92)],
+    ids=["idle", "other programs hold memory", "the BIOS has set it aside", "no driver shows that"],
+)
+def test_an_integrated_gpu_plans_with_the_memory_that_it_can_get(
+    reported: int,
+    own: int | None,
+    main: int,
+    free: int,
+    available: int,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    header = header_of("qwen3moe", {"block_count": 48, "attention.head_count_kv": 8, "context_length": 2**20}, tmp_path)
+    monkeypatch.setattr(shared_memory, "_DRM", tmp_path)
+    monkeypatch.setattr(os, "sysconf", {"SC_PAGE_SIZE": 2**30, "SC_PHYS_PAGES": main}.get)
+    monkeypatch.setattr(sizing, "free_memory", lambda: free << 30)
+    monkeypatch.setattr(shared_memory, "free_memory", lambda: free << 30)
+    if own is not None:
+        (device := tmp_path / "renderD128/device").mkdir(parents=True)
+        (device / "mem_info_vram_total").write_text(f"{(own + 1) << 30}\n")
+        (device / "mem_info_vram_used").write_text(f"{1 << 30}\n")
+
+    plan = ServerPlan(tmp_path / "header.gguf", 32_768, 64, gpus=(Gpu("Vulkan0", reported << 30, is_integrated=True),))
+    short = sizing.CacheSizer(header, plan, plan.context, thinks=True, grows_cheaply=False).first
+    for planned in (short, with_long_context(short, header)):
+        cache = planned.slots * kv_cache.slot_bytes(header, planned.context, planned.options, on_gpu=True)
+        assert 0.35 * available < cache / 2**30 <= 0.5 * available
 
 
 def header_of(architecture: str, settings: dict[str, Any], tmp_path: Path) -> GGUFHeader:

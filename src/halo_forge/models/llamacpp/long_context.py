@@ -7,6 +7,7 @@ from dataclasses import replace
 from halo_forge.models.llamacpp import kv_cache
 from halo_forge.models.llamacpp.build import ServerPlan, usable_gpu_bytes
 from halo_forge.models.llamacpp.options import UBATCH
+from halo_forge.models.llamacpp.shared_memory import with_available_memory
 from halo_forge.models.weights.gguf import GGUFHeader, file_size
 from halo_forge.sandbox.cgroups import free_memory
 
@@ -31,7 +32,7 @@ def with_long_context(plan: ServerPlan, header: GGUFHeader) -> ServerPlan:
     if plan.options.flash_attention is False:  # the compute buffer would grow faster than the cache
         return plan
     has_own_memory = bool(plan.gpus) and not plan.gpus[0].is_integrated
-    free = usable_gpu_bytes(plan.gpus) if plan.gpus else free_memory()
+    free = usable_gpu_bytes(with_available_memory(plan.gpus)) if plan.gpus else free_memory()
     budget = (_CARD_FRACTION if has_own_memory else _SHARED_FRACTION) * (free - file_size(plan.path))
 
     for context in range(header.context_length or 0, plan.context, -_STEP):

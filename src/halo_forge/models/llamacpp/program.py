@@ -67,8 +67,8 @@ _NON_GPU_DEVICE = re.compile(r"^(CPU|BLAS|RPC)|llvmpipe")
 # The list does not mark integrated GPUs. Vulkan's log does, if it is shown; otherwise they are recognised by name.
 _SHARES_MEMORY = re.compile(r"ggml_vulkan: (\d+) = .*\| uma: 1")
 _INTEGRATED_GPU_NAME = re.compile(
-    r"Radeon(\(TM\))? (Graphics|\d{3}M|80\d0S|(RX )?Vega \d+ Graphics)|RADV (RAPHAEL|RENOIR|REMBRANDT|PHOENIX|RAVEN)"
-    r"|Intel.*\b(U?HD Graphics|Iris|Arc\(TM\) (Graphics|1\d0[VT]))|Intel\(R\) Graphics",
+    r"Radeon(\(TM\))? (Graphics|\d{3}M|8\d{3}S|(RX )?Vega \d+ Graphics)|RADV (RAPHAEL|RENOIR|REMBRANDT|PHOENIX|RAVEN)"
+    r"|Intel.*\b(U?HD Graphics|Iris|Arc\(TM\) (Graphics|1\d0[VT]))|Intel\(R\) Graphics|NVIDIA GB10\b",
     re.IGNORECASE,
 )
 

@@ -17,6 +17,7 @@ from dataclasses import replace
 from halo_forge.errors import ModelError
 from halo_forge.models.llamacpp import kv_cache
 from halo_forge.models.llamacpp.build import ServerPlan
+from halo_forge.models.llamacpp.shared_memory import with_available_memory
 from halo_forge.models.weights.gguf import GGUFHeader, file_size
 from halo_forge.sandbox.cgroups import free_memory
 
@@ -62,6 +63,7 @@ class CacheSizer:
         total = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
         left = free_memory() - (0 if first.gpus else self._weight_bytes)
         self._main_memory = min(_KV_FRACTION * total, _FREE_FRACTION * left)
+        self._gpu_memory = sum(gpu.free_bytes for gpu in with_available_memory(first.gpus))
 
         self.max_context = max_context
         self.first = replace(first, slots=first.options.slots or self._useful_slots(first, ()))
@@ -95,7 +97,9 @@ class CacheSizer:
         if not plan.gpus:
             return max(1, int(self._main_memory / (cache + checkpoints)))
 
-        free = sum(gpu.free_bytes for gpu in plan.gpus)
+        free = self._gpu_memory
+        if plan.gpus[0].is_integrated:  # the checkpoints are in the same memory
+            cache += checkpoints
         # If the weights do not fit, llama.cpp keeps some layers on the CPU, and each slot moves more of them there.
         gpu_memory = max(_GPU_KV_FRACTION * (free - self._weight_bytes), free / 10)
         return max(1, int(min(gpu_memory / cache, self._main_memory / max(1, checkpoints))))
