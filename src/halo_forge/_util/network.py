@@ -36,8 +36,10 @@ class Proxy:
         return self.url.startswith("socks")
 
 
-def tls_context() -> ssl.SSLContext:
-    """A context that trusts the authorities which the environment names, or else the system's and the public ones."""
+def tls_context(pip_cert: str | None = None) -> ssl.SSLContext:
+    """A context that trusts the authorities which pip or the environment names, else the system's and public ones."""
+    if pip_cert:
+        return _context_with("PIP_CERT", os.path.expanduser(pip_cert))
     named = tuple((name, path) for name in (*_OPENSSL_VARIABLES, *_OTHER_VARIABLES) if (path := os.environ.get(name)))
     return _context_with(*named[0]) if named else _context_with("certifi", certifi.where())
 

@@ -11,9 +11,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from halo_forge._util.pip_settings import pip_settings
 from halo_forge.errors import ModelError
 from halo_forge.models.llamacpp import native, source
 from halo_forge.runs.from_model.opening_notes import faster_build_note
+from support.servers.https import serving_files
 
 ZEN_5, ZEN_3 = {"avx2", "avx512f", "avx512_vnni"}, {"avx2"}
 
@@ -24,23 +26,44 @@ def empty_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("HALO_FORGE_SPEEDUPS", raising=False)
 
 
-def serve_package(monkeypatch: pytest.MonkeyPatch, stated_hash: str | None = None) -> None:
+def package_files(stated_hash: str | None = None) -> dict[str, bytes]:
+    """An index with the source package, by path."""
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w:gz") as archive:
         archive.addfile(tarfile.TarInfo("xllamacpp/thirdparty/llama.cpp/ggml/CMakeLists.txt"))
     name, digest = f"xllamacpp-{version('xllamacpp')}.tar.gz", hashlib.sha256(packed.getvalue()).hexdigest()
-    files = {
-        "https://index.example/simple/xllamacpp/": f'<a href="../../{name}#sha256={stated_hash or digest}">'.encode(),
-        f"https://index.example/{name}": packed.getvalue(),
+    return {
+        "/simple/xllamacpp/": f'<a href="../../{name}#sha256={stated_hash or digest}">'.encode(),
+        f"/{name}": packed.getvalue(),
     }
+
+
+def serve_package(monkeypatch: pytest.MonkeyPatch, stated_hash: str | None = None) -> None:
+    files = {f"https://index.example{path}": content for path, content in package_files(stated_hash).items()}
     monkeypatch.setenv("PIP_INDEX_URL", "https://index.example/simple")
-    monkeypatch.setattr(source, "download", files.__getitem__)
+    monkeypatch.setattr(source, "pip_settings", dict)
+    monkeypatch.setattr(source, "download", lambda url, **_: files[url])
 
 
 def test_the_source_comes_from_pips_index(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     serve_package(monkeypatch)
     source.fetch_source(tmp_path, ["ggml"])
     assert [str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")] == ["ggml", "ggml/CMakeLists.txt"]
+
+
+@pytest.mark.extended
+def test_pips_file_may_name_the_index_and_its_certificate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with serving_files(tmp_path) as server:
+        server.files |= package_files()
+        settings = f"index-url = https://{server.host}/simple\ncert = {server.env['SSL_CERT_FILE']}\n"
+        (tmp_path / "pip.conf").write_text(f"[global]\n{settings}")
+        monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
+        monkeypatch.setenv("no_proxy", server.env["no_proxy"])
+        for name in ("PIP_INDEX_URL", "PIP_CERT"):
+            monkeypatch.delenv(name, raising=False)
+        assert pip_settings()["PIP_INDEX_URL"] == f"https://{server.host}/simple"
+        source.fetch_source(tmp_path, ["ggml"])
+    assert (tmp_path / "ggml/CMakeLists.txt").exists()
 
 
 def test_a_source_with_another_hash_is_not_unpacked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -23,7 +23,7 @@ class DownloadError(UserError):
     """A server can't be reached, or does not have the file."""
 
 
-def download(url: str, *, only_https: bool = False) -> bytes:
+def download(url: str, *, only_https: bool = False, pip_cert: str | None = None) -> bytes:
     """The content at a URL. Variables such as ``HTTPS_PROXY`` apply, and `only_https` covers redirects too."""
     import httpx2  # slow to import, and most runs download nothing
 
@@ -41,7 +41,7 @@ def download(url: str, *, only_https: bool = False) -> bytes:
             follow_redirects=True,
             timeout=_TIMEOUT_S,
             event_hooks={"request": [require_https]},
-            verify=tls_context(),
+            verify=tls_context(pip_cert),
             proxy=None if proxy is None else proxy.url,
             trust_env=False,
         )

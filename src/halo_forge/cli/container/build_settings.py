@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import re
 import shlex
-import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from halo_forge._util.pip_settings import pip_settings
 from halo_forge.cli.variables import Entry, variables_set
 
-_PIP_SETTING = re.compile(r"^(?:global|install)\.(index-url|extra-index-url|trusted-host|proxy|cert)='(.*)'\s*$", re.M)
 _LOOPBACK = re.compile(r"(?<![\w.-])(?:localhost|127\.0\.0\.1)(?![\w.-])")
 
 
@@ -25,7 +24,7 @@ def certificates() -> Iterator[tuple[str, str]]:
 
 def build_settings(engine: str) -> tuple[dict[str, str], list[str]]:
     """The secrets that ``install.sh`` reads, by name, and the options of the build that they need."""
-    variables = _pip_settings() | variables_set(Entry.NETWORK)
+    variables = pip_settings() | variables_set(Entry.NETWORK)
     trusted = [*dict(certificates()).values(), _read(variables.pop("PIP_CERT", ""))]
     if index := variables.get("UV_DEFAULT_INDEX") or variables.get("UV_INDEX_URL"):
         variables.setdefault("PIP_INDEX_URL", re.sub(r"^[\w-]+=", "", index))  # uv's may have a name
@@ -42,15 +41,6 @@ def build_settings(engine: str) -> tuple[dict[str, str], list[str]]:
     exports = (f"export {name}={shlex.quote(value)}\n" for name, value in variables.items() if name.isidentifier())
     secrets = {"variables": "".join(exports), "certificates": "".join(f"{t}\n" for t in dict.fromkeys(trusted) if t)}
     return {name: text for name, text in secrets.items() if text}, ["--network=host"] if local and is_linux else []
-
-
-def _pip_settings() -> dict[str, str]:
-    """The network settings in pip's own files, as variables."""
-    listing = subprocess.run([sys.executable, "-P", "-m", "pip", "config", "list"], capture_output=True).stdout
-    return {
-        f"PIP_{key.upper().replace('-', '_')}": value if key == "cert" else value.replace("\\n", " ").strip()
-        for key, value in _PIP_SETTING.findall(listing.decode(errors="replace"))
-    }
 
 
 def _read(path: str) -> str:

@@ -18,6 +18,7 @@ from tempfile import TemporaryDirectory
 from urllib.parse import urljoin
 
 from halo_forge._util.caching.download import DownloadError, download, unpack
+from halo_forge._util.pip_settings import pip_settings
 from halo_forge.errors import ModelError, convert_errors
 
 _PYPI = "https://pypi.org/simple"
@@ -38,13 +39,15 @@ def fetch_source(directory: Path, parts: Iterable[str]) -> None:
 
 
 def _checked_download(name: str) -> bytes:
-    page_url = f"{(os.environ.get('PIP_INDEX_URL') or _PYPI).rstrip('/')}/xllamacpp/"
-    page = download(page_url).decode(errors="replace")
+    in_files = pip_settings()
+    index, certificate = (os.environ.get(key) or in_files.get(key) for key in ("PIP_INDEX_URL", "PIP_CERT"))
+    page_url = f"{(index or _PYPI).rstrip('/')}/xllamacpp/"
+    page = download(page_url, pip_cert=certificate).decode(errors="replace")
     link = re.search(rf'href="([^"#]*{re.escape(name)})#sha256=([0-9a-f]{{64}})"', page)
     if link is None:
         raise DownloadError("the package index does not list it with a hash")
 
-    content = download(urljoin(page_url, html.unescape(link[1])))
+    content = download(urljoin(page_url, html.unescape(link[1])), pip_cert=certificate)
     if hashlib.sha256(content).hexdigest() != link[2]:
         raise DownloadError("the downloaded file has the wrong hash")
     return content
