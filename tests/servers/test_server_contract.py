@@ -12,7 +12,10 @@ from typing import Any
 import httpx2
 import pytest
 
+from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
+from halo_forge.models.remote.connecting.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.results.caveats.limit_advice import can_finish
 from halo_forge.results.schema import Result
@@ -126,6 +129,17 @@ def test_a_restart_loses_nothing(serve: Serve) -> None:
     assert 0 < len(before) < result.samples.total == 4
     assert set(before) <= set(texts())
     assert result.tokens.truncated == 4  # no broken stream was taken for a whole answer
+
+
+def test_an_effort_that_the_template_lacks_is_noticed_where_the_server_shows_its_template(serve: Serve) -> None:
+    server = serve("chat")
+    address, settings = parse_address(server.url + server.fragment, {}), SamplingSettings(reasoning_effort="low")
+    if server.name == "llama-server":
+        with pytest.raises(ModelError, match="has no reasoning effort"):
+            OpenAIEngine(address, settings)
+        return
+    with closing(OpenAIEngine(address, settings, key=KEY)) as engine:
+        assert ("reasoning_effort" in engine.omitted_settings) == (server.name in SHOW_BASE_MODELS)
 
 
 def test_a_served_adapter_is_the_one_that_answers(serve: Serve) -> None:

@@ -28,8 +28,8 @@ ignores.
 _FAMILIES = """
 The first pattern that matches the start of a model's name applies.
 
-| service | models | refused | ignored |
-|---|---|---|---|
+| service | models | refused | ignored | the effort for `--thinking on` |
+|---|---|---|---|---|
 """
 
 
@@ -58,6 +58,7 @@ def _family_cells(family: Family) -> Iterator[str]:
     ):
         only_in_thinking = _listed(*(name for name in in_thinking if name not in always))
         yield "; ".join(filter(None, (_listed(*always), only_in_thinking and f"{only_in_thinking} while it thinks")))
+    yield _listed(*filter(None, [family.thinking_effort]))
 
 
 def _listed(*names: str) -> str:

@@ -6,6 +6,7 @@ import json
 import re
 import threading
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,10 @@ from typing import Any
 import httpx2
 import pytest
 
+from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt
+from halo_forge.models.remote.connecting.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.wire import chat, served
 from halo_forge.solvers.agent.solver import check_conversation
 from support.episodes.loops import TOOLS, ending, play_on, server_engine
@@ -98,6 +102,12 @@ def test_a_call_that_the_limit_cuts_is_not_run_and_is_no_format_error(
     with server_engine(f"{place[1]}#good", RETRY, max_tokens=4) as engine:
         (sample,) = play_on(engine, tmp_path)
     assert (ending(sample), sample.text, sample.error) == ("token_limit", "", None)
+
+
+def test_an_effort_that_ollamas_renderer_lacks_is_omitted(ollama: RealServer) -> None:
+    address = parse_address(f"{ollama.root}#good", {})
+    with closing(OpenAIEngine(address, SamplingSettings(reasoning_effort="low"))) as engine:
+        assert engine.omitted_settings == ("reasoning_effort",)
 
 
 @pytest.mark.parametrize("parser", ["deepseek", "none"])

@@ -150,9 +150,11 @@ class AnswerChecks:
 
     def _ignored_option_error(self, option: str, effect: str) -> ModelError:
         refusal = "" if self.switch_refusal is None else f" (it refused the field 'thinking': {self.switch_refusal})"
+        may_need_effort = self._settings.thinking and self._settings.reasoning_effort is None
+        effort = "give --reasoning-effort, " if may_need_effort else ""
         return ModelError(
-            f"the server at {self._base} ignores {option}: {self._model.name} {effect}{refusal}; leave it out, or send "
-            "the server's own switch with --request-field"
+            f"the server at {self._base} ignores {option}: {self._model.name} {effect}{refusal}; leave it out, "
+            f"{effort}or send the server's own switch with --request-field"
         )
 
     def _warn(self, anomaly: Anomaly, message: str) -> None:

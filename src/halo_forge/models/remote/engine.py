@@ -38,6 +38,7 @@ from halo_forge.models.remote.connecting.credentials import Credentials
 from halo_forge.models.remote.connecting.http import RetryPolicy, ServerClient, ask_server
 from halo_forge.models.remote.continuation import Continuation
 from halo_forge.models.remote.discovery import servers
+from halo_forge.models.remote.discovery.effort import with_tested_effort
 from halo_forge.models.remote.discovery.fingerprint import take_fingerprint
 from halo_forge.models.remote.discovery.listed_prices import Pricing
 from halo_forge.models.remote.discovery.prompts import find_prompts, known_tokens
@@ -99,7 +100,10 @@ class OpenAIEngine:
 
         async def find(client: ServerClient) -> tuple[ServedModel, PromptChoice]:
             served = await servers.find_served_model(client, address, style, dry_run=dry_run)
-            return await find_prompts(client, served, settings)
+            served, choice = await find_prompts(client, served, settings)
+            if settings.reasoning_effort is not None and choice.style is PromptStyle.CHAT:
+                served = await with_tested_effort(client, served, settings.reasoning_effort, dry_run=dry_run)
+            return served, choice
 
         model, self._prompt_choice = ask_server(address, credentials, _STARTUP_RETRIES, find)
         style = self._prompt_choice.style

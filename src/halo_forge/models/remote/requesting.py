@@ -342,7 +342,7 @@ class Requester:
         except (RequestRejected, TransientError) as failure:
             attempts.budget.attempts -= failure.is_paid
             attempts.budget.last_failure, attempts.unfinished = failure.message, failure.unfinished
-            attempts.budget.has_broken_off |= failure.has_broken_off and isinstance(failure, TransientError)
+            attempts.budget.has_broken_off |= self._may_have_lost_answer(request.prompt, fmt, failure)
             if isinstance(failure, RequestRejected) and failure.is_about_context and await self._outgrow_context(fmt):
                 return None
             if not (self._may_be_about_limit(request.prompt, fmt, failure) and await limit.adapt(failure)):
@@ -356,6 +356,13 @@ class Requester:
             self.format = replace(self.format, has_seen_thinking=True)  # one of our stop sequences may have ended it
             return None
         return [await limit.answered(choice) for choice in choices]
+
+    def _may_have_lost_answer(self, prompt: Prompt, fmt: RequestFormat, failure: Failure) -> bool:
+        """Not if a request was still in the queue of a server that died, and that streams every token."""
+        is_streamed = "stream" not in fmt.dropped and (self.settings.request_fields or {}).get("stream", True)
+        shows_all = is_streamed and not (fmt.model.kind.is_generic or prompt.tools)
+        was_waiting = shows_all and failure.status is None and not failure.unfinished
+        return failure.has_broken_off and isinstance(failure, TransientError) and not was_waiting
 
     def _may_be_about_limit(self, prompt: Prompt, fmt: RequestFormat, failure: Failure) -> bool:
         if isinstance(failure, TransientError):
@@ -570,6 +577,10 @@ class Requester:
         has_lengths = fmt.model.kind.returns_token_ids and choice.token_ids is not None
         if has_lengths and fmt.max_samples == 1 and self.format is fmt and "seed" in fmt.names:
             self.format = replace(fmt, max_samples=_SAMPLES_PER_REQUEST)
+        # An alias, such as "…-latest", has the rules of the model that answers for it.
+        ignored = fmt.model.rules.family_of(choice.model or "").ignores
+        if not self.format.ignored.issuperset(ignored):
+            self.format = replace(self.format, ignored=self.format.ignored.union(ignored))
         if self.needs_context:  # it is reported only once the model is loaded
             self.checks.context = self.ollama_context.tokens or await servers.loaded_context(self._client, fmt.model)
             self.needs_context = False

@@ -174,7 +174,7 @@ class ServedModel:
     template_defaults: Mapping[str, object] = field(default_factory=dict)
     parallel: int | None = None  # how many requests LM Studio runs at once, if it has loaded the model
     rules: Rules = NO_RULES  # those that its service documents
-    ignored: frozenset[str] = frozenset()  # the sampling settings that its card leaves out of the supported ones
+    ignored: frozenset[str] = frozenset()  # the sampling settings that its card or its template leaves out
     billed_as: str | None = None  # the model whose price an alias has
 
     @property

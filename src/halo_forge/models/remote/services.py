@@ -9,7 +9,9 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, field
+from ipaddress import IPv6Address
 from typing import Literal
 from urllib.parse import urlsplit
 
@@ -23,6 +25,7 @@ class Family:
         refuses, ignores: the settings that they answer with an error, and those that they accept without any effect.
         refuses_in_thinking, ignores_in_thinking: further ones, while they think.
         thinking_type: how Anthropic's field ``thinking`` switches it on.
+        thinking_effort: the reasoning effort that switches it on, if they have no other switch.
         tools_need_responses: whether they take tools only in the Responses API, while they think.
     """
 
@@ -34,6 +37,7 @@ class Family:
     refuses_in_thinking: tuple[str, ...] = ()
     ignores_in_thinking: tuple[str, ...] = ()
     thinking_type: Literal["adaptive", "budget"] | None = None
+    thinking_effort: str | None = None
     tools_need_responses: bool = False
 
 
@@ -117,15 +121,20 @@ class Service:
         return self.start_command is not None
 
     def url(self, environment: Mapping[str, str]) -> str:
-        """The URL of its API. It is not validated."""
-        root = environment.get(self.root_variable, "").strip().rstrip("/") or self.root
+        """The URL of its API. It is not validated. Docker's ``--env-file`` and cmd's ``set`` keep a value's quotes."""
+        root = environment.get(self.root_variable, "").strip().strip("\"'").strip().rstrip("/") or self.root
         if self.is_local:
             root = self._completed(root)
         return root.removesuffix(self.path) + self.path
 
     def _completed(self, root: str) -> str:
-        """``OLLAMA_HOST`` also tells the server where to listen, so it may be ``0.0.0.0``, or only ``:PORT``."""
-        has_scheme = "://" in root
+        """``OLLAMA_HOST`` also tells the server where to listen, so it may be ``0.0.0.0``, ``::`` or only ``:PORT``."""
+        if root in self.domains:
+            return f"https://{root}"
+        scheme, has_scheme, rest = root.rpartition("://")
+        host, slash, path = rest.partition("/")
+        with suppress(ValueError):
+            root = f"{scheme}{has_scheme}[{IPv6Address(host)}]{slash}{path}"
         try:
             parts = urlsplit(root if has_scheme else f"http://{root}")
             port = parts.port or (None if has_scheme else urlsplit(self.root).port)
@@ -177,8 +186,13 @@ _ALL = (
                 Family(
                     r"gpt-(5\.[6-9]|[6-9])", thinks=True, refuses_in_thinking=_RANDOMNESS, tools_need_responses=True
                 ),
-                Family(r"gpt-5\.4(?!-pro)", refuses_in_thinking=_RANDOMNESS, tools_need_responses=True),
-                Family(r"gpt-5\.[1-3](?!-(pro|chat|codex))", refuses_in_thinking=_RANDOMNESS),
+                Family(
+                    r"gpt-5\.4(?!-pro)",
+                    refuses_in_thinking=_RANDOMNESS,
+                    thinking_effort="medium",
+                    tools_need_responses=True,
+                ),
+                Family(r"gpt-5\.[1-3](?!-(pro|chat|codex))", refuses_in_thinking=_RANDOMNESS, thinking_effort="medium"),
                 Family(r"gpt-5|o\d", thinks=True, refuses_in_thinking=_RANDOMNESS),
             ),
             responses_efforts=("max",),
@@ -232,7 +246,7 @@ _ALL = (
         rules=Rules(
             lacks=_THINKING_SWITCHES,
             families=(
-                Family(r"gemini-(3\.[5-9]-flash|[4-9])", refuses=("seed",), ignores=_RANDOMNESS),
+                Family(r"gemini-(3\.[5-9]-flash|flash-latest|[4-9])", refuses=("seed",), ignores=_RANDOMNESS),
                 Family(r"gemini-", refuses=("seed",)),
             ),
             list_prefix="models/",
@@ -274,6 +288,7 @@ _ALL = (
         rules=Rules(
             field_names={"seed": "random_seed"},
             lacks=("stream_options", *_THINKING_SWITCHES),
+            families=(Family(r"mistral-", thinking_effort="high"),),
             greedy_top_p=1.0,
             cache_field="prompt_cache_key",
         ),

@@ -97,6 +97,16 @@ def test_any_other_broken_answer_is_drawn_again(events: int, continues: bool) ->
     assert (sample.reasoning, sample.text, sample.anomalies) == (THOUGHT, SAID, (Anomaly.REDRAWN,))
 
 
+@pytest.mark.parametrize(("owner", "anomalies"), [("llamacpp", None), ("a service", (Anomaly.REDRAWN,))])
+def test_a_break_before_any_token_loses_nothing_unless_thinking_may_be_hidden(owner: str, anomalies: Any) -> None:
+    def late(number: int, body: Body) -> Act:
+        return Writer()(number, body) if number else stream(delta(role="assistant"))
+
+    with serving(late, owned_by=owner) as server:
+        (sample,) = ask(server)
+    assert (sample.text, sample.anomalies) == (RIGHT, anomalies)
+
+
 def test_text_that_always_makes_the_server_fail_still_counts_against_the_model() -> None:
     def failing(number: int, body: Body) -> Act:
         if len(body["messages"][-1].get("reasoning_content", "")) > 300:

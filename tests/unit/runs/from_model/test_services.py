@@ -208,6 +208,43 @@ def test_an_ignored_temperature_is_omitted_and_not_greedy(
     )
 
 
+@pytest.mark.parametrize(("alias", "answering"), [("flash-latest", "flash-latest"), ("pro-latest", "4-neon")])
+def test_an_alias_ignores_what_its_model_ignores(service: Serve, alias: str, answering: str) -> None:
+    def aliased(number: int, body: Body) -> Act:
+        return MOCKS["gemini"](number, body | {"model": f"gemini-{answering}"})
+
+    with service("gemini", aliased, id=f"models/gemini-{alias}"):
+        result, _ = run(model=f"gemini:gemini-{alias}", samples=1, greedy=True)
+    assert not is_greedy(result)
+
+
+@pytest.mark.parametrize(
+    ("name", "model", "agent", "effort"),
+    [
+        ("openai", "gpt-5.2", None, "medium"),
+        ("openai", "gpt-5.4", True, "medium"),
+        ("openai", "gpt-6-luna", None, None),
+        ("mistral", "mistral-small-latest", None, "high"),
+    ],
+)
+def test_an_effort_switches_the_thinking_on_where_nothing_else_does(
+    service: Serve, name: str, model: str, agent: bool | None, effort: str | None
+) -> None:
+    mock = replace(MOCKS[name], fields=MOCKS[name].fields | {"reasoning_effort"})
+    with service(name, mock, id=model) as (server, _):
+        run(model=f"{name}:{model}", samples=1, thinking=True, agent=agent)
+    bodies = [one.body for one in server.asked]
+    assert {body.get("reasoning_effort") or body.get("reasoning", {}).get("effort") for body in bodies} == {effort}
+
+
+def test_a_model_beyond_anthropics_first_page_gets_its_listed_cap() -> None:
+    first, last = ({"id": name, "type": "model", "display_name": name, "max_tokens": 8000} for name in ("new", "tiny"))
+    pages = {"/v1/models": {"data": [first], "has_more": True}, "/v1/models?limit=1000": {"data": [first, last]}}
+    with serving(MOCKS["xai"], pages=pages) as server:
+        run(model=f"{server.url}#tiny", samples=1)
+    assert [one.body["max_tokens"] for one in server.asked] == [8000, 8000]
+
+
 @pytest.mark.parametrize("name", ["gemini", "openrouter"])
 @pytest.mark.parametrize("key", ["max_context_length", "context_window", "context_length"])
 def test_the_card_is_found_under_its_listed_name(service: Serve, name: str, key: str) -> None:

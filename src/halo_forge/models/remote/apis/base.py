@@ -96,6 +96,8 @@ class Api(ABC):
             return {**fields, "reasoning_effort": "none"}
         if settings.reasoning_effort is not None:
             return fields
+        if (effort := model.rules.family_of(model.name).thinking_effort) is not None:
+            return {**fields, "reasoning_effort": effort}
         return {**fields, "reasoning": {"enabled": True}}  # OpenRouter's switch; a reasoning effort implies it
 
     def known_thinking_switch(self, model: ServedModel, settings: SamplingSettings) -> JSONObject | None:

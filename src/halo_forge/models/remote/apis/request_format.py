@@ -72,6 +72,7 @@ class RequestFormat:
     def omitted(self) -> tuple[str, ...]:
         """The sampling settings that the server refuses or ignores."""
         refused = tuple(setting for setting in CORE_SETTINGS if setting not in self.names or setting in self.ignored)
+        refused += tuple(sorted(self.ignored.difference(CORE_SETTINGS)))
         return (*refused, "stop") if self.max_stops == 0 else refused
 
     @property
@@ -222,7 +223,7 @@ def without_rejected(
         is_chat: whether the request has to stay a chat, whatever the server says of its template.
     """
     if fmt.api is CHAT and rejected.asks_for_responses_api:
-        responses_format = RequestFormat.of(fmt.model, PromptStyle.CHAT, RESPONSES)
+        responses_format = replace(RequestFormat.of(fmt.model, PromptStyle.CHAT, RESPONSES), ignored=fmt.ignored)
         if "seed" in user_settings:  # that API has no seed; send it anyway, so that the rejection tells the user
             return replace(responses_format, names={**responses_format.names, "seed": "seed"})
         return responses_format

@@ -36,7 +36,8 @@ class Responses(Api):
         return {"include": ["reasoning.encrypted_content"]} if settings.offers_tools else {}
 
     def thinking_switches(self, model: ServedModel, settings: SamplingSettings, form: ThinkingField) -> JSONObject:
-        return {} if settings.thinking else self.effort_fields(model, "none")
+        effort = model.rules.family_of(model.name).thinking_effort if settings.thinking else "none"
+        return {} if effort is None else self.effort_fields(model, effort)
 
     def effort_fields(self, model: ServedModel, effort: str) -> JSONObject:
         return {"reasoning": {"effort": effort}}

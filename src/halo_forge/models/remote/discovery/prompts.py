@@ -31,7 +31,7 @@ from halo_forge.models.remote.connecting.http import ObjectReader, ServerClient
 from halo_forge.models.remote.failures import RequestRejected, TransientError
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, VLLM, ServedModel
 from halo_forge.models.weights.gguf import read_header
-from halo_forge.types import PromptStyle
+from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.thinking import trailing_start_mark
 
 # The parts of an Ollama template that base models have too: actions without a string such as {{ .Prompt }}, tokens such
@@ -116,6 +116,11 @@ def _is_default_chatml(template: ChatTemplate) -> bool:
     return template.question({}) == f"<|im_start|>user\n{QUESTION[0]['content']}<|im_end|>\n<|im_start|>assistant\n"
 
 
+def has_built_in_template(details: JSONObject) -> bool:
+    """Whether Ollama's own code renders the prompts of a model, by its reply to ``/api/show``."""
+    return _BUILT_IN_TEMPLATE.search(str(details.get("modelfile"))) is not None
+
+
 async def _ollama_choice(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> PromptChoice:
     details = await client.try_json(f"{client.root}/api/show", {"model": model.name})
     template, capabilities = details.get("template"), details.get("capabilities")
@@ -123,7 +128,7 @@ async def _ollama_choice(client: ServerClient, model: ServedModel, settings: Sam
         return replace(choose(settings, ASSUMED_CHAT), thinking=settings.thinking)
     is_chat_model = (
         bool(_NOT_CHAT_MARKUP.sub("", template))
-        or _BUILT_IN_TEMPLATE.search(str(details.get("modelfile"))) is not None
+        or has_built_in_template(details)
         or any(name in capabilities for name in _CHAT_CAPABILITIES)
     )
     if is_chat_model:

@@ -12,6 +12,7 @@ import logging
 import os
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
@@ -48,7 +49,7 @@ from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
 
-_MAX_SHOWN_MODELS = 20
+_MAX_SHOWN_MODELS, _LONGEST_PAGE = 20, 1000
 NOT_FOUND = (404, 405, 501)
 _UNAUTHORIZED_STATUSES = (401, 403)
 _NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
@@ -282,7 +283,7 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
         name,
         kind,
         context=context or count_in(props.get("default_generation_settings"), "n_ctx") or None,
-        output_cap=count_in(card, "max_completion_tokens") or None,
+        output_cap=count_in(card, "max_tokens" if is_anthropics_card else "max_completion_tokens") or None,
         aliases=frozenset(aliases),
         answers_any_name=owner in _OWNERS_IGNORING_NAME,
         has_ollama_api=version is not None,
@@ -358,15 +359,23 @@ def rejection_error(
 
 
 async def list_models(client: ServerClient) -> list[JSONObject]:
-    url, about = f"{client.base}/models", "the list of its models"
+    url = f"{client.base}/models"
+    page = await _list_page(client, url)
+    if page.get("has_more") is True:  # Anthropic's pages have 20 models, unless the request asks for more
+        with suppress(RequestRejected, EngineError):
+            page = await _list_page(client, f"{url}?limit={_LONGEST_PAGE}")
+    return [card for card in as_objects(page.get("data")) if isinstance(card.get("id"), str)]
+
+
+async def _list_page(client: ServerClient, url: str) -> JSONObject:
+    about = "the list of its models"
     try:
-        cards = (await client.request(url, None, about, ObjectReader)).get("data")
+        return await client.request(url, None, about, ObjectReader)
     except RequestRejected as rejected:
         try:
-            cards = (await client.request(url, None, about, ObjectReader, as_anthropic=True)).get("data")
+            return await client.request(url, None, about, ObjectReader, as_anthropic=True)
         except (RequestRejected, EngineError):
             raise rejected from None
-    return [card for card in as_objects(cards) if isinstance(card.get("id"), str)]
 
 
 async def _send_test_request(client: ServerClient, model: str, style: PromptStyle) -> str | None:
