@@ -23,7 +23,7 @@ from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
 from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_server_error, may_be_billed
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.running import StreamReport
-from halo_forge.models.remote.server_kinds import OLLAMA, Api
+from halo_forge.models.remote.server_kinds import OLLAMA
 from halo_forge.models.remote.server_limits import ServerLimits
 from halo_forge.models.remote.tiers import Tier
 from halo_forge.models.spending import Booking, Spending
@@ -70,6 +70,10 @@ class Sender:
     pricing: Pricing
     check_model: Callable[[str], None]
 
+    @property
+    def url(self) -> str:
+        return (self.client.root if self.fmt.api.is_native else self.client.base) + self.fmt.api.path
+
     async def send(
         self, request: Request, max_tokens: int | None, held_back: str = "", *, is_test: bool = False
     ) -> list[Choice]:
@@ -85,7 +89,12 @@ class Sender:
                 reader.report = StreamReport(request, booking.id, opening.marks.opening if opening else "", held_back)
             is_short = max_tokens is not None and max_tokens <= _MAX_TEST_TOKENS
             booking.is_short_test = is_test and is_short
-            choices = await self._post(request, body, reader, booking)
+            try:
+                choices = await self._post(request, body, reader, booking)
+            except (RequestRejected, TransientError) as failure:
+                failure.unfinished = () if reader.report is None else reader.report.so_far()
+                raise
+
             seconds = round(min(booking.seconds, choices[0].seconds or math.inf), 4)  # without the wait in its queue
             if (tokens := choices[0].usage.completion) and not (is_test or is_short):
                 self.spending.note_answer(booking, tokens)
@@ -95,7 +104,7 @@ class Sender:
             ]
 
         body = request_body(request, self.settings, self.fmt, max_tokens)
-        is_marked = self.cache_marks.are_sent and self.fmt.api is Api.CHAT
+        is_marked = self.cache_marks.are_sent and self.fmt.api.takes_cache_marks
         try:
             return await (self.cache_marks.send(body, post) if is_marked else post(body))
         except (RequestRejected, TransientError) as failure:
@@ -138,15 +147,14 @@ class Sender:
         return Backoff(self.client, f"problem '{request.prompt.id}'")
 
     async def _post[T](self, request: Request, body: JSONObject, reader: _PaidReader[T], booking: Booking) -> T:
-        api = self.fmt.api
-        url = f"{self.client.root if api.is_ollama_native else self.client.base}{api.value}"
+        api, url = self.fmt.api, self.url
         headers = request_headers(request, self.settings, self.fmt)
         booking.shown = lambda: (reader.usage or Usage()).completion or 0
         await self.spending.book(booking, len(request.prompt.messages))
 
         is_broken, stopped_answers = True, 0
         try:
-            answer = await self.client.request_once(url, body, reader, headers, as_anthropic=api is Api.MESSAGES)
+            answer = await self.client.request_once(url, body, reader, headers, as_anthropic=api.has_anthropic_headers)
         except (RequestRejected, TransientError) as failure:
             is_broken = failure.has_broken_off = may_be_billed(
                 failure, at_once=self.spending.has_ended_at_once(booking)

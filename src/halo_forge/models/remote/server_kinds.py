@@ -7,27 +7,12 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from pathlib import Path
 
+from halo_forge.models.controls import Backend
 from halo_forge.models.prompts.chat_template import ChatTemplate
 from halo_forge.models.remote.services import NO_RULES, Rules
 from halo_forge.types import Prices
 
 MIN_TOKEN_LIMIT = 16  # some models refuse a lower limit on the tokens of an answer
-
-
-class Api(Enum):
-    """An endpoint that generates text. The value is its URL path."""
-
-    CHAT = "/chat/completions"
-    COMPLETIONS = "/completions"
-    RESPONSES = "/responses"
-    MESSAGES = "/messages"  # Anthropic's
-    # At /v1, Ollama puts a completion's prompt into the chat template, and cuts what does not fit its context.
-    OLLAMA_CHAT = "/api/chat"
-    OLLAMA_GENERATE = "/api/generate"
-
-    @property
-    def is_ollama_native(self) -> bool:
-        return self in (Api.OLLAMA_CHAT, Api.OLLAMA_GENERATE)
 
 
 class Overflow(Enum):
@@ -37,6 +22,14 @@ class Overflow(Enum):
     NEEDS_NO_LIMIT = auto()  # it refuses them, but gives a chat without a limit the rest of the context
     LOWERS_LIMIT = auto()
     CUTS_PROMPT = auto()
+
+
+class ThoughtPlace(Enum):
+    """Where a prefill has to have the thinking."""
+
+    AS_IT_CAME = auto()
+    FIELD = auto()  # the server closes the thinking before any content
+    CONTENT = auto()  # it appends the content to the prompt, and drops the other fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +47,9 @@ class ServerKind:
     think_budget: str | None = None
     # request fields that make the server continue a prefilled answer; `None` if it is not known to support that
     prefill_fields: Mapping[str, object] | None = None
+    thought_place: ThoughtPlace = ThoughtPlace.AS_IT_CAME
+    # further fields for a prefill without thinking, without which its parser takes the rest for thinking
+    unparsed_fields: Mapping[str, object] = field(default_factory=dict)
     # whether it passes ``chat_template_kwargs`` to the model's chat template
     renders_template: bool = False
     tool_advice: str = "choose a model that can call tools"  # shown to the user if tool calls fail
@@ -66,12 +62,16 @@ class ServerKind:
     started_model: str | None = None
     is_generic: bool = False  # whether it gets only OpenAI's API. A run's identity has one name for all such servers
     control_names: Mapping[str, str] = field(default_factory=dict)  # its own names for controls of sampling
+    backend: Backend | None = None  # what chooses its tokens, if that is known
+    # Fill-in-the-middle stops at special tokens, and these fields keep the server from stripping them from the text.
+    infill_fields: Mapping[str, object] = field(default_factory=dict)
 
 
 LLAMACPP = ServerKind(
     name="llama-server",
     owned_by="llamacpp",
     concurrency=8,
+    backend=Backend.LLAMACPP,
     extra_fields={
         "samplers": ["temperature", "top_p"],  # only these are applied, in this order
         "top_k": 0,
@@ -83,6 +83,7 @@ LLAMACPP = ServerKind(
     overflow=Overflow.LOWERS_LIMIT,
     has_props=True,
     prefill_fields={},
+    thought_place=ThoughtPlace.FIELD,
     renders_template=True,
     tool_advice="start it with --jinja, and with --chat-template-file if the model's own template ignores tools",
 )
@@ -90,6 +91,8 @@ VLLM = ServerKind(
     name="vLLM",
     owned_by="vllm",
     concurrency=256,
+    backend=Backend.VLLM,
+    infill_fields={"skip_special_tokens": False},
     # These override vLLM's defaults, which come from the model's generation_config.json
     extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "return_token_ids": True},
     returns_token_ids=True,
@@ -103,13 +106,17 @@ SGLANG = ServerKind(
     name="SGLang",
     owned_by="sglang",
     concurrency=128,
+    backend=Backend.VLLM,
+    infill_fields={"skip_special_tokens": False},
     overflow=Overflow.NEEDS_NO_LIMIT,
     extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
     prefill_fields={"continue_final_message": True},
+    thought_place=ThoughtPlace.CONTENT,
+    unparsed_fields={"separate_reasoning": False},
     renders_template=True,
     tool_advice="start it with the --tool-call-parser that fits the model",
 )
-OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4, overflow=Overflow.LOWERS_LIMIT)
+OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4, backend=Backend.OLLAMA, overflow=Overflow.LOWERS_LIMIT)
 OTHER = ServerKind("unknown", owned_by="", concurrency=16, is_generic=True)
 KOBOLDCPP = replace(OTHER, owned_by="koboldcpp", overflow=Overflow.CUTS_PROMPT, has_props=True)
 LM_STUDIO = ServerKind(
@@ -167,7 +174,7 @@ class ServedModel:
     template_defaults: Mapping[str, object] = field(default_factory=dict)
     parallel: int | None = None  # how many requests LM Studio runs at once, if it has loaded the model
     rules: Rules = NO_RULES  # those that its service documents
-    ignored: frozenset[str] = frozenset()  # the sampling settings that its card leaves out of the supported ones
+    ignored: frozenset[str] = frozenset()  # the sampling settings that its card or its template leaves out
     billed_as: str | None = None  # the model whose price an alias has
 
     @property

@@ -19,14 +19,13 @@ from halo_forge._util.secrets import PLACEHOLDER, secrets_in, without_url_secret
 from halo_forge.errors import ModelError
 from halo_forge.host import local_path
 from halo_forge.models.base import is_url
-from halo_forge.models.remote.server_kinds import Api
 from halo_forge.models.remote.services import NO_RULES, SERVICES, Rules, Service, named_service, provider_at
 
 BASE_URL, API_KEY = "OPENAI_BASE_URL", "OPENAI_API_KEY"
 EXAMPLE = "http://localhost:8000/v1"
 _KEY_HEADER = "--header 'Authorization=Bearer $MY_KEY'"
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
-_SELECTABLE_APIS = (Api.CHAT, Api.RESPONSES, Api.MESSAGES)
+_API_PATHS = ("/chat/completions", "/responses", "/messages")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +35,7 @@ class Address:
     base: str  # the URL that paths such as ``/chat/completions`` are appended to; without a trailing slash
     model: str | None  # the server's name for the model; `None` means the server's only model
     is_local: bool  # whether the server runs on this machine, so that no proxy is used
-    api: Api | None = None  # the API that the user selected
+    api_path: str = ""  # of the API that the user selected
     service: Service | None = field(default=None, compare=False)  # if the user wrote ``SERVICE:NAME``
     is_base_url: bool = field(default=False, compare=False)  # whether `BASE_URL` has the same address
     secrets: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)  # each with its placeholder
@@ -205,8 +204,7 @@ def _parse_url(url: str, origin: str) -> Address:
     if not host or not is_url(url) or (not has_port and parts.netloc.endswith(":")) or " " in parts.netloc:
         raise ModelError(f"{origin}: not a valid server URL; write for example {EXAMPLE}")
     path = parts.path.rstrip("/") or "/v1"  # the default path of OpenAI-compatible servers
-    api = next((api for api in _SELECTABLE_APIS if path.endswith(api.value)), None)
-    if api is not None:
-        path = path.removesuffix(api.value)
-    base = f"{parts.scheme}://{parts.netloc}{path}"
-    return Address(without_url_secrets(base), parts.fragment or None, host in _LOOPBACK, api, secrets=secrets_in(base))
+    api_path = next(filter(path.endswith, _API_PATHS), "")
+    base = f"{parts.scheme}://{parts.netloc}{path.removesuffix(api_path)}"
+    model, is_local = parts.fragment or None, host in _LOOPBACK
+    return Address(without_url_secrets(base), model, is_local, api_path, secrets=secrets_in(base))

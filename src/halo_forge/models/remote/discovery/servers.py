@@ -12,6 +12,7 @@ import logging
 import os
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
@@ -23,6 +24,8 @@ from halo_forge.host import shell_join
 from halo_forge.models.base import LLAMACPP_NAMES, OFF_VALUES, SamplingSettings
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.models.prompts.chat_template import ChatTemplate
+from halo_forge.models.remote.apis.chat import CHAT
+from halo_forge.models.remote.apis.completions import COMPLETIONS
 from halo_forge.models.remote.apis.reply import ReplyReader
 from halo_forge.models.remote.connecting.address import Address
 from halo_forge.models.remote.connecting.http import ObjectReader, ServerClient
@@ -36,7 +39,6 @@ from halo_forge.models.remote.server_kinds import (
     OLLAMA,
     OTHER,
     VLLM,
-    Api,
     ServedModel,
     ServerKind,
     kind_of,
@@ -47,7 +49,7 @@ from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
 
-_MAX_SHOWN_MODELS = 20
+_MAX_SHOWN_MODELS, _LONGEST_PAGE = 20, 1000
 NOT_FOUND = (404, 405, 501)
 _UNAUTHORIZED_STATUSES = (401, 403)
 _NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
@@ -281,7 +283,7 @@ async def _from_card(client: ServerClient, card: JSONObject, cards: Sequence[JSO
         name,
         kind,
         context=context or count_in(props.get("default_generation_settings"), "n_ctx") or None,
-        output_cap=count_in(card, "max_completion_tokens") or None,
+        output_cap=count_in(card, "max_tokens" if is_anthropics_card else "max_completion_tokens") or None,
         aliases=frozenset(aliases),
         answers_any_name=owner in _OWNERS_IGNORING_NAME,
         has_ollama_api=version is not None,
@@ -357,22 +359,30 @@ def rejection_error(
 
 
 async def list_models(client: ServerClient) -> list[JSONObject]:
-    url, about = f"{client.base}/models", "the list of its models"
+    url = f"{client.base}/models"
+    page = await _list_page(client, url)
+    if page.get("has_more") is True:  # Anthropic's pages have 20 models, unless the request asks for more
+        with suppress(RequestRejected, EngineError):
+            page = await _list_page(client, f"{url}?limit={_LONGEST_PAGE}")
+    return [card for card in as_objects(page.get("data")) if isinstance(card.get("id"), str)]
+
+
+async def _list_page(client: ServerClient, url: str) -> JSONObject:
+    about = "the list of its models"
     try:
-        cards = (await client.request(url, None, about, ObjectReader)).get("data")
+        return await client.request(url, None, about, ObjectReader)
     except RequestRejected as rejected:
         try:
-            cards = (await client.request(url, None, about, ObjectReader, as_anthropic=True)).get("data")
+            return await client.request(url, None, about, ObjectReader, as_anthropic=True)
         except (RequestRejected, EngineError):
             raise rejected from None
-    return [card for card in as_objects(cards) if isinstance(card.get("id"), str)]
 
 
 async def _send_test_request(client: ServerClient, model: str, style: PromptStyle) -> str | None:
     """Send the smallest request that the model can answer. Returns the model that the reply names."""
     is_chat = style is PromptStyle.CHAT
     prompt: JSONObject = {"messages": [{"role": "user", "content": "Hi"}]} if is_chat else {"prompt": "Hi"}
-    url = client.base + (Api.CHAT if is_chat else Api.COMPLETIONS).value
+    url = client.base + (CHAT if is_chat else COMPLETIONS).path
     body = {"model": model, "max_tokens": MIN_TOKEN_LIMIT, **prompt}
     reader = partial(ReplyReader, 1, MIN_TOKEN_LIMIT, is_chat=is_chat)
     (choice,) = await client.request(url, body, f"model '{model}'", reader)
