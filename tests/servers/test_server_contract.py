@@ -23,7 +23,7 @@ from halo_forge.solvers.prompts import chat_messages
 from support.patience import LONG_S
 from support.runs.running import read_lines, run, write_lines
 from support.servers.installed_servers import SERVERS, Installed
-from support.servers.real_servers import AUTHORIZED
+from support.servers.real_servers import AUTHORIZED, KEY
 from support.servers.served_models import Weights, write_models
 
 INSTALLATIONS = os.environ.get("SERVERS_DIRECTORY")
