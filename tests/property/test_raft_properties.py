@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from halo_forge.errors import ProblemFileError
 from halo_forge.results.raft_run import Dropped
-from halo_forge.training.enums import Keep
+from halo_forge.settings.enums import Keep
 from halo_forge.training.examples.select import (
     SelectionRules,
     TrainingCandidate,

@@ -27,8 +27,9 @@ from halo_forge.results.revisions import have_different_judges
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.current_verdicts import with_one_judge
-from halo_forge.runs.fields import Settings, expand_user_path, parse_ks, parse_metrics
+from halo_forge.runs.fields import Settings, parse_ks, parse_metrics
 from halo_forge.runs.spec import RunSettings, RunSpec, SampleFileSettings
+from halo_forge.settings.values import expand_user_path
 from halo_forge.training.exporting.spec import DataExport, ExportSettings, ExportSpec
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.spec import FullSettings, FullSpec, RaftSettings, RaftSpec, SftSettings, SftSpec

@@ -9,16 +9,15 @@ from __future__ import annotations
 
 import inspect
 import os
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, get_args, overload
 
-from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
-from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE
+from halo_forge.data.from_repo.spec import RepositorySet
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
-from halo_forge.runs.fields import PathName
-from halo_forge.training.enums import NOT_FOR_RAFT
+from halo_forge.settings.declaring import Mode, not_for
+from halo_forge.settings.values import PathName
 from halo_forge.training.exporting.spec import DataExport
 from halo_forge.training.result import TrainingResult
 from halo_forge.types.plan import DryRun
@@ -133,15 +132,15 @@ def like_score[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_
 
 
 def like_decide[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_DecideFunction[Keywords]]:
-    return lambda function: _with_keywords(function, settings, NOT_FOR_DECIDE)
+    return lambda function: _with_keywords(function, settings, Mode.DECIDE)
 
 
 def like_full[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_FullFunction[Keywords]]:
-    return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
+    return lambda function: _with_keywords(function, settings, Mode.TRAINING)
 
 
 def like_raft[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_RaftFunction[Keywords]]:
-    return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
+    return lambda function: _with_keywords(function, settings, Mode.TRAINING)
 
 
 def like_sft[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_SftFunction[Keywords]]:
@@ -149,17 +148,18 @@ def like_sft[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_Sf
 
 
 def like_from_repo[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_FromRepoFunction[Keywords]]:
-    return lambda function: _with_keywords(function, settings, NOT_FOR_FROM_REPO)
+    return lambda function: _with_keywords(function, settings, Mode.FROM_REPO)
 
 
 def like_export[**Keywords](settings: Callable[Keywords, object]) -> _Decorator[_ExportFunction[Keywords]]:
     return lambda function: _with_keywords(function, settings)
 
 
-def _with_keywords(function: Callable[..., Any], settings: Any, excluded: Container[str] = ()) -> Any:
+def _with_keywords(function: Callable[..., Any], settings: Any, mode: Mode | None = None) -> Any:
     """Add the fields of `settings` to a function's ``__signature__``, which `help` and notebooks read at run time."""
     signature = inspect.signature(function)
     *own_parameters, _ = signature.parameters.values()  # the last one is **settings
+    excluded = () if mode is None else not_for(mode, settings)
     keywords = []
     for name, field in settings.model_fields.items():
         if name not in excluded:

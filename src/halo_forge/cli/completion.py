@@ -20,7 +20,7 @@ agent_programs = _names_from("halo_forge.solvers.program.definition:shipped_prog
 models = _names_in("halo_forge.models.built_in:MODELS")
 protocols = _names_in("halo_forge.answers.protocols:PROTOCOLS")
 reasoning_efforts = _names_in("halo_forge.models.base:REASONING_EFFORTS")
-sandboxes = _names_in("halo_forge.sandbox.base:SANDBOX_NAMES")
+sandboxes = _names_in("halo_forge.settings.values:SANDBOX_NAMES")
 trackers = _names_in("halo_forge.report.tracking.base:TRACKERS")
 verifiers = _names_from("halo_forge.verifiers.names:verifier_names")
 

@@ -20,11 +20,14 @@ from rich.text import Text
 from halo_forge._util.processes.signals import ignore_further_hangups
 from halo_forge._util.secrets import without_url_secrets
 from halo_forge.cli import STOPPED
+from halo_forge.errors import option_of
 from halo_forge.host import program, shell_join
 from halo_forge.models.remote.connecting.credentials import without_field_secret, without_secret
 from halo_forge.report.content.plan_text import full_text, to_json
 from halo_forge.report.terminal.console import TextConsole, next_step, wrapped
 from halo_forge.report.terminal.progress import Display
+from halo_forge.settings.declaring import Mode, not_for
+from halo_forge.settings.output import Output, StoredAnswers
 from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject
 from halo_forge.types.events import WARNING_LABEL, Listener
@@ -92,12 +95,12 @@ def print_plan(plan: DryRun, *, as_json: bool) -> int:
 _SHORT_NAMES = {"--samples": "-n", "--output": "-o"}
 # An option that may have a secret, in the same word as its value, or as a key of --teacher-option.
 _ATTACHED_OPTION = re.compile(r"(?:--teacher-option=|--)?(header|request[-_]field)=")
-_NOT_REPEATED = ("--fresh", "--rejudge")  # omitted from suggested commands: they would discard progress
+_DISCARD_PROGRESS = tuple(map(option_of, not_for(Mode.RESUMING, Output, StoredAnswers)))  # never suggested again
 
 
 def changed_command(changes: Mapping[str, str]) -> str:
     """The current command line, quoted for a shell, with the options in `changes` set."""
-    arguments = [argument for argument in _without_secrets(sys.argv) if argument not in _NOT_REPEATED]
+    arguments = [argument for argument in _without_secrets(sys.argv) if argument not in _DISCARD_PROGRESS]
     for option, value in changes.items():
         arguments = _without_option(arguments, option)
         arguments += [option, value]
@@ -106,7 +109,7 @@ def changed_command(changes: Mapping[str, str]) -> str:
 
 def as_suite_command() -> str:
     """The current ``benchmark run`` as ``benchmark suite``, without the options that only a single run has."""
-    arguments = [argument for argument in _without_secrets(sys.argv) if argument not in _NOT_REPEATED]
+    arguments = [argument for argument in _without_secrets(sys.argv) if argument not in _DISCARD_PROGRESS]
     arguments[arguments.index("run")] = "suite"
     for option in ("--output", "--model-name", "--config"):
         arguments = _without_option(arguments, option)

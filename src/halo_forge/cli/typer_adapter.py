@@ -1,7 +1,7 @@
 """Turns a class of options into a typer command, whose help groups the options under headings.
 
-The class inherits whole groups from `halo_forge.cli.options`, and may add fields of its own. With typer alone, every
-command would have to repeat all options in its signature.
+The class inherits whole groups of settings, and may add fields of its own. With typer alone, every command would have
+to repeat all options in its signature.
 """
 
 from __future__ import annotations
@@ -11,24 +11,39 @@ import re
 import sys
 from collections import Counter, UserDict
 from collections.abc import Container, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import MISSING, dataclass, field, fields
 from functools import partial
+from inspect import Parameter
 from pkgutil import resolve_name
-from typing import Annotated, Any, ClassVar, NamedTuple, dataclass_transform, get_type_hints
+from types import NoneType
+from typing import (
+    Annotated,
+    Any,
+    ClassVar,
+    Literal,
+    NamedTuple,
+    dataclass_transform,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
 import typer
 from typer.core import TyperCommand
 
-from halo_forge.cli import container
+from halo_forge.cli import completion, container
 from halo_forge.cli.other_names import with_our_names
-from halo_forge.cli.roles import roles_of
-from halo_forge.errors import require_linux
+from halo_forge.errors import option_of, require_linux
 from halo_forge.host import with_line_continuations
+from halo_forge.settings.declaring import REQUIRED, Mode, Setting, adopt, not_for
+from halo_forge.settings.roles import Role, roles_of, with_role
+from halo_forge.settings.values import expand_user_path
 
 ARGUMENTS_KEY = "arguments"  # the command line after typer has expanded wildcards, which it does on Windows
 _COMMON_HEADING = "Common options"
 _CONTAINER_HELP = "Run in Docker or podman, with its toolchains. On macOS and Windows, commands that need Linux do."
 _BRIEF_HELP_KEY = "is_brief_help"
+_OF_ROLE = {Role.SET: ("SET", "problem_sets"), Role.MODEL: ("MODEL", "models")}  # the metavar and the completion
 _DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")  # [default: (the first)]
 
 
@@ -42,17 +57,68 @@ class Options:
         HEADING: a group's title in the help.
         COMMON: the options that ``--help`` shows first. ``-h`` shows only these, if there are any.
             For a command that inherits groups, the default is the options that its own class declares.
-        LEFT_OUT: the inherited options that the command does not accept, each with the reason.
+        FIRST: the options with which a group starts. The class's own fields follow, and then the declared settings.
+        MODE: the command lacks the inherited settings that are not for this mode.
     """
 
     HEADING: ClassVar[str] = "Options"
     COMMON: ClassVar[tuple[str, ...]] = ()
-    LEFT_OUT: ClassVar[Mapping[str, str]] = {}
+    FIRST: ClassVar[tuple[str, ...]] = ()
+    MODE: ClassVar[Mode] = Mode.NONE
 
     def __init_subclass__(cls) -> None:
-        dataclass(frozen=True, kw_only=True, eq=False, repr=False)(cls)  # skip eq and repr: they slow the start-up
+        adopt(cls, Options, _as_option)
+        dataclass(frozen=True, kw_only=True, init=False, eq=False, repr=False)(cls)  # those methods slow the start-up
         if not cls.COMMON and Options not in cls.__bases__:
-            cls.COMMON = tuple(inspect.get_annotations(cls))
+            cls.COMMON = _own_options(cls)
+
+    def __init__(self, **values: Any) -> None:
+        defaults = {one.name: one.default for one in fields(self) if one.default is not MISSING}
+        vars(self).update(defaults | values)
+
+
+def _own_options(options: type[Options]) -> tuple[str, ...]:
+    return (*vars(options).get("FIRST", ()), *inspect.get_annotations(options))
+
+
+def _as_option(name: str, setting: Setting) -> tuple[Any, Any]:
+    """The annotation and the default of a setting's option. The spec validates its value, and fills in a ``None``."""
+    kind, is_path = _typed_as(setting), setting.role.is_output or setting.role.is_input
+    flag = option_of(name)
+    if kind is bool and setting.default is not False:
+        flag += f"/{option_of(f'no_{name}')}"
+
+    keeps_default = isinstance(setting.default, bool | str) and setting.shown is None and not setting.role.is_output
+    shown = setting.shown
+    if shown is None and not keeps_default and isinstance(setting.default, int | float | str):
+        shown = setting.default
+
+    metavar, completes = _OF_ROLE.get(setting.role, (setting.metavar, setting.completes))
+    option = with_role(
+        typer.Option,
+        *setting.flags or [flag],
+        role=setting.role,
+        help=setting.help,
+        metavar=metavar,
+        show_default=True if shown is None else str(shown),
+        parser=expand_user_path if is_path and setting.role is not Role.SERVERS else None,
+        autocompletion=completes and getattr(completion, completes),
+    )
+    if setting.default is REQUIRED:
+        return Annotated[kind, option], field()  # `field()` drops an inherited default
+    return (Annotated[kind, option], setting.default) if keeps_default else (Annotated[kind | None, option], None)
+
+
+def _typed_as(setting: Setting) -> Any:
+    """The type that typer gives a setting's text. Most stay texts, which the spec parses."""
+    members = [one for one in get_args(setting.annotation | None) if one is not NoneType]
+    if setting.is_on_off:
+        return Literal["on", "off"]
+    if setting.repeatable:
+        return list[float] if float in members else list[str]
+    if setting.metavar is None and (choices := [one for one in members if get_origin(one) is Literal]):
+        return choices[0]
+    return members[0] if members in ([bool], [int], [float]) else str
 
 
 def given_options(options: Options, names: Container[str]) -> dict[str, Any]:
@@ -134,15 +200,21 @@ def _build_command(name: str, command: Command) -> Any:
         def format_options(self, ctx: Any, formatter: Any) -> None:
             _format_options(options, self.get_params(ctx), ctx, formatter)
 
-    # Typer reads the options from a function's signature, so the callback gets that of the dataclass.
+    # Typer reads the options from a function's signature, so the callback gets one with the fields of the dataclass.
     hints = get_type_hints(options, include_extras=True)
+    defaults, left_out = vars(options()), not_for(options.MODE, options)
     parameters = [
-        parameter.replace(annotation=hints[parameter.name])
-        for parameter in inspect.signature(options).parameters.values()
-        if parameter.name not in options.LEFT_OUT
+        Parameter(
+            one.name,
+            Parameter.KEYWORD_ONLY,
+            default=defaults.get(one.name, Parameter.empty),
+            annotation=hints[one.name],
+        )
+        for one in fields(options)
+        if one.name not in left_out
     ]
     flag = Annotated[bool | None, typer.Option(help=_CONTAINER_HELP, hidden=command.is_native, show_default=False)]
-    parameters.append(inspect.Parameter("container", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=flag))
+    parameters.append(Parameter("container", Parameter.KEYWORD_ONLY, default=None, annotation=flag))
     callback.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
     app = typer.Typer(add_completion=False, rich_markup_mode=None)
     app.command(name, help=with_line_continuations(options.__doc__ or ""), cls=CommandWithHeadings)(callback)
@@ -175,7 +247,7 @@ def _format_options(options: type[Options], parameters: list[Any], context: Any,
     tables = {"Arguments": take(arguments), _COMMON_HEADING: take(options.COMMON)}
     tables |= {group.HEADING: [] for group in groups}  # fixes the order of the headings
     for group in reversed(groups):  # a command may redefine an option, which stays in its group
-        tables[group.HEADING] += take(inspect.get_annotations(group))
+        tables[group.HEADING] += take(_own_options(group))
     if options.COMMON:
         tables["Container"] = take(["container"])
         tables[_COMMON_HEADING] += [("-h", "Show the common options."), ("--help", "Show all options.")]

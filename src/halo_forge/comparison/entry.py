@@ -22,9 +22,9 @@ from halo_forge.metrics import Metric
 from halo_forge.results.reading.find import ResultSource, with_unique_names
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
+from halo_forge.settings.values import MAX_TRIES
 from halo_forge.store.identity import join_differences
 from halo_forge.types.events import WarningText
-from halo_forge.types.verdict import MAX_TRIES
 
 _MAX_LISTED_OBSTACLES = 6
 

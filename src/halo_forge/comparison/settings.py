@@ -12,14 +12,14 @@ from typing import Any
 
 from halo_forge.legacy.runs import upgraded_limits
 from halo_forge.results.schema import Result
+from halo_forge.settings.declaring import declared
+from halo_forge.settings.sampling import Agent, Sampling
 from halo_forge.store.record import RunRecord
 from halo_forge.verifiers.config import ALWAYS_RECORDED, CSHARP_COMPILERS, DEFAULTS
 
 UNKNOWN = object()
 _LIMIT_LABELS = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
 _JUDGE_LABELS = {"compile_flags": "compiler flags"}
-_HAVE_OWN_CHECK = ("max_tokens", "think_room", "agent", "prompt_revision", "stop_after_code")
-_NOT_NOTED = (*_HAVE_OWN_CHECK, "seed", "from_model", "left_to_server")
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,9 @@ def must_match(results: Sequence[Result]) -> list[Setting]:
 def may_differ(results: Sequence[Result]) -> list[Setting]:
     """The sampling settings, an agent's settings, and the versions of tools and packages."""
     runs = [result.run_record for result in results]
-    sampling = (name for name in _names(run.sampling.to_json() for run in runs) if name not in _NOT_NOTED)
+    unnoted = {name for name, one in declared(Sampling, Agent).items() if not one.is_noted}
+    unnoted |= {"think_room", "from_model", "left_to_server"}  # a run records these, but they are no settings
+    sampling = (name for name in _names(run.sampling.to_json() for run in runs) if name not in unnoted)
     return [
         *(Setting(_words(name), partial(_of_sampling, name)) for name in sampling),
         *map(_agent_setting, _names(run.agent.to_json() for run in runs)),

@@ -25,7 +25,6 @@ from halo_forge.runs.child import call_in_child, picklable
 from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.estimates.planning import Workload
 from halo_forge.runs.estimates.precision import least_precise
-from halo_forge.runs.fields import SCRIPTED
 from halo_forge.runs.from_model.model_plan import Planner
 from halo_forge.runs.from_model.model_request import ModelRequest
 from halo_forge.runs.resuming.digests import verdict_digest
@@ -35,6 +34,9 @@ from halo_forge.runs.session.inputs import choose_problems
 from halo_forge.runs.session.judging import Judging, open_judging
 from halo_forge.runs.session.outputs import safe_name
 from halo_forge.runs.spec import JudgingSettings, RunSpec
+from halo_forge.settings.declaring import Stale, declared
+from halo_forge.settings.problems import Inputs
+from halo_forge.settings.values import SCRIPTED
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import stored_record
 from halo_forge.store.record import RunRecord
@@ -43,23 +45,7 @@ from halo_forge.types.events import Listener, ignore
 from halo_forge.types.plan import DryRun, Precision, RunPlan
 from halo_forge.version import JUDGE_REVISION, __version__
 
-_PROBLEM_SELECTION_SETTINGS = ("prompts", "key", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
-_NOT_DIGESTED = (
-    "fresh",
-    "rejudge",
-    "retry_refused",
-    "workers",
-    "cluster",
-    "concurrency",
-    "max_cost",
-    "max_time",
-    "gpus",
-    "header",
-    "hardware_metrics",
-    "output",
-)
-# The digest has what these files hold, so it does not matter how their paths are written.
-_DIGESTED_BY_CONTENT = ("prompts", "only", "few_shot", "python", "agent_config", "agent_program", "with_files")
+_SETTINGS = declared(Inputs, RunSpec)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,9 +95,10 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     """
     specs = request.specs
     # Group the runs by benchmark, because loading the problems and checking the verifiers is slow.
+    of_benchmark = [name for name, one in _SETTINGS.items() if one.stale & (Stale.PROBLEMS | Stale.VERDICTS)]
     titles_by_benchmark: dict[str, list[str]] = {}
     for title, spec in specs.items():
-        key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
+        key = repr([getattr(spec, name) for name in (*of_benchmark, *JudgingSettings.model_fields)])
         titles_by_benchmark.setdefault(key, []).append(title)
     digests, judges, runs, stored = {}, {}, {}, {}
     earlier: dict[str, list[RunFiles]] = {title: [] for title in specs}
@@ -200,7 +187,8 @@ def _skipped_plan(planner: Planner, problems: ProblemSet, samples: int) -> RunPl
 
 
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
-    settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED + _DIGESTED_BY_CONTENT}
+    ignored = {name for name, one in _SETTINGS.items() if one.stale is Stale.NOTHING or one.by_content}
+    settings = {name: value for name, value in spec.given().items() if name not in ignored}
     model = as_url(str(spec.model), spec.engine, os.environ)
     # The path starts with the suite's folder, as the user has typed that.
     settings["model"] = os.path.relpath(model.removeprefix("@").removeprefix(SCRIPTED))

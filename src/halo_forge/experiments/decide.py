@@ -60,7 +60,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
 from halo_forge.runs.current_verdicts import with_current_judge
 from halo_forge.runs.estimates.precision import half_width, least_precise, smallest_difference
-from halo_forge.runs.fields import SCRIPTED, path_or_rows
+from halo_forge.runs.fields import path_or_rows
 from halo_forge.runs.from_model.agent import agent_solver
 from halo_forge.runs.from_model.model_request import FUNCTION_IS_ASKED_AGAIN
 from halo_forge.runs.from_model.opening_notes import announce_shared_keys
@@ -72,7 +72,8 @@ from halo_forge.runs.session.judging import adapt_to_verifier
 from halo_forge.runs.session.outputs import page_output, path_of, run_outputs, safe_name, write_file
 from halo_forge.runs.session.publish import write_comparison_page
 from halo_forge.runs.session.time_limit import Deadline
-from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
+from halo_forge.runs.spec import RunSpec
+from halo_forge.settings.values import DEFAULT_SAMPLES, SCRIPTED
 from halo_forge.store import RunFiles
 from halo_forge.store.files import is_special_file
 from halo_forge.store.lines import encode_document

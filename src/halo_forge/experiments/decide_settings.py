@@ -3,34 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Any, Literal, Self
+from typing import Any, Self
 
 from pydantic import model_validator
 
 from halo_forge.errors import UserError, option_of
-from halo_forge.runs.fields import between, parsed_by, several
-from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings, ScoreSettings
+from halo_forge.runs.spec import RunSettings, ScoreSettings
+from halo_forge.settings.decision import Hypothesis, OfEachModel
+from halo_forge.settings.declaring import Mode, Owner, declared, not_for
+from halo_forge.settings.output import PRICE_SETTINGS
+from halo_forge.settings.sampling import Sampling
 
-# Settings of a run that `decide` sets itself for each stage, or that only make sense for a single result.
-NOT_FOR_DECIDE = ("samples", "k", "metrics", "shard", "track", "results_jsonl")
-_PriceOfEach = float | Sequence[float] | None  # one for both models, or one for each
 
-
-class DecideSettings(RunSettings, frozen=True):
+class DecideSettings(RunSettings, Hypothesis, OfEachModel, frozen=True):  # type: ignore[misc]
     """The settings of ``benchmark decide``: those of both runs, and the hypothesis. ``output`` is a folder."""
-
-    require: Literal["no-worse", "better", "equivalent"] | None = None
-    margin: float | None = None
-    max_samples: Annotated[int | None, between(1, 10_000)] = None
-    model_name: Annotated[Sequence[str], parsed_by(several)] = ()  # type: ignore[assignment]  # one for each model
-    price_in: _PriceOfEach = None  # type: ignore[assignment]
-    price_out: _PriceOfEach = None  # type: ignore[assignment]
-    price_cached: _PriceOfEach = None  # type: ignore[assignment]
-    price_cache_write: _PriceOfEach = None  # type: ignore[assignment]
 
     @model_validator(mode="after")
     def _consistent_for_decide(self) -> Self:
-        if name := self._first_given(NOT_FOR_DECIDE):
+        if name := self._first_given(not_for(Mode.DECIDE, Sampling, RunSettings)):
             advice = "give --max-samples" if name == "samples" else "leave it out"
             raise UserError(f"{option_of(name)} is for a single run; {advice}")
         if len(self.model_name) not in (0, 2):
@@ -41,8 +31,8 @@ class DecideSettings(RunSettings, frozen=True):
 
     def run_settings(self) -> dict[str, Any]:
         """The settings that both runs get."""
-        own = ("require", "margin", "max_samples", "max_time", "model_name", "output", "html", "header")
-        decision_only = (*own, *PRICE_SETTINGS)
+        of_all_runs = (name for name, one in declared(RunSettings).items() if one.owner is Owner.SUITE)
+        decision_only = (*declared(Hypothesis, OfEachModel), *of_all_runs, "header")
         return {name: value for name, value in self.given().items() if name not in decision_only}
 
     def prices_for(self, number: int) -> dict[str, Any]:

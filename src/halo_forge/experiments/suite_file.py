@@ -29,29 +29,24 @@ from halo_forge.models.weights.directories import model_directory
 from halo_forge.problems import registry
 from halo_forge.problems.sets.benchmarks import BENCHMARKS
 from halo_forge.results.reading.unfinished import files_of_run
-from halo_forge.runs.fields import SCRIPTED, Shard, expand_user_path
+from halo_forge.runs.fields import Shard
 from halo_forge.runs.from_model.overlay import read_overlay
 from halo_forge.runs.session.costs import is_free, without_needless_limits
 from halo_forge.runs.session.outputs import result_file, safe_name
-from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings, RunSpec, ScoreSettings
+from halo_forge.runs.spec import RunSettings, RunSpec
+from halo_forge.settings.declaring import Mode, Owner, Setting, declared
+from halo_forge.settings.output import PRICE_SETTINGS
+from halo_forge.settings.problems import Inputs
+from halo_forge.settings.roles import Role
+from halo_forge.settings.training import Cycles, Lora, SftInputs, Testing
+from halo_forge.settings.values import SCRIPTED, expand_user_path
 from halo_forge.solvers.program.definition import shipped_programs
 from halo_forge.types.events import Listener, Note, ignore
 
-_KEYS = frozenset(RunSpec.model_fields) - {"samples_file", "skip_unknown", "thinking_opened"}
-_ENTRY_KEYS = _KEYS - {"max_time"}
-_SET_KEYS = ("prompts", "few_shot", "data", "train_prompts", "also_test")  # each names a problem set
-_PATH_KEYS = (
-    *_SET_KEYS, "model", "teacher", "only", "train_only", "python", "agent_config", "agent_program", "cluster",
-    "llama_cpp", "with_files",
-)  # fmt: skip
-_COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
+_KEYS = frozenset(declared(Inputs, RunSettings))
+_SETTINGS = declared(Inputs, RunSettings, Lora, Cycles, Testing, SftInputs)  # a training's --config is read here too
+_SUITE_KEYS = frozenset(name for name, one in _SETTINGS.items() if one.role.is_output)
 _COMMAND_LINE_FOLDER = "results/ranking"
-_SUITE_KEYS = frozenset({"output", "html"})
-# Keys that a model's entry may override although they are `ScoreSettings`.
-_MODEL_OR_BENCHMARK_KEYS = {"workers", "cluster", *PRICE_SETTINGS, "hardware_metrics", "results_jsonl", "track"}
-# The selection of problems and the judging must be the same for all models, so only benchmarks may set these.
-_BENCHMARK_KEYS = {*ScoreSettings.model_fields, "prompts"} - _MODEL_OR_BENCHMARK_KEYS
-_MODEL_KEYS = {"model", "model_name", "engine", "engine_option", "concurrency", "gpus"}
 _URL_SECRETS = re.compile(r"(?<=://)[^/#]*@|\?\w[\w-]*=[^#,]*")  # a user with a password, or a query
 _Entries = dict[str, dict[str, Any]]  # the settings of each model or benchmark, by its name
 
@@ -233,14 +228,16 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any], *, origin: st
         shared = _parse_table(content, _KEYS, folder, "models", "benchmarks")
         if not isinstance(shared.get("output", ""), str) or not isinstance(shared.get("html", ""), str):
             raise UserError("output and html are paths; put them in quotes")
-        models = _parse_entries(raw_models, "models", "model", _ENTRY_KEYS - _BENCHMARK_KEYS, folder, shared)
-        benchmarks = _parse_entries(
-            raw_benchmarks, "benchmarks", "prompts", _ENTRY_KEYS - _MODEL_KEYS - _SUITE_KEYS, folder, shared
-        )
+        models = _parse_entries(raw_models, "models", "model", _keys_of(Owner.MODEL), folder, shared)
+        benchmarks = _parse_entries(raw_benchmarks, "benchmarks", "prompts", _keys_of(Owner.BENCHMARK), folder, shared)
         if raw_models or raw_benchmarks:  # one of the two lists may be replaced by a top-level `model` or `prompts`
             models |= _top_level_entry(shared, models, "models", "model")
             benchmarks |= _top_level_entry(shared, benchmarks, "benchmarks", "prompts")
     return Suite(origin, shared, models, benchmarks)
+
+
+def _keys_of(entry: Owner) -> frozenset[str]:
+    return frozenset(name for name in _KEYS if _SETTINGS[name].owner in (entry, None))
 
 
 def suite_of(models: Sequence[str], prompts: Sequence[str], settings: Mapping[str, Any]) -> Suite:
@@ -289,17 +286,17 @@ def _parse_table(
             raise UserError(f"{name} is given twice; give it once")
         if name not in known:
             raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*known, *other_keys])}")
-        if name in _COMMAND_LINE_ONLY:
+        setting = _SETTINGS.get(name) or Setting("")  # one that only a spec has is neither a path nor restricted
+        if Mode.RESUMING in setting.not_for:
             raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
         if name not in allowed:
-            owners = dict.fromkeys((*_SUITE_KEYS, "max_time"), "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
-            raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
+            raise UserError(f"{name} is a setting of {(setting.owner or Owner.BENCHMARK).value}; move it there")
         if value is None and name in ("model_name", *_SUITE_KEYS):  # in a dict, as for the keywords of `run`
             continue
         if isinstance(value, Iterator):  # each run reads it, and a generator would be empty for the second
             value = list(value)
-        expanded = expand_user_path(value) if name in (*_PATH_KEYS, *_SUITE_KEYS) else value
-        settings[name] = _path_in_folder(name, expanded, folder) if name in _PATH_KEYS else expanded
+        expanded = expand_user_path(value) if setting.role.is_input or setting.role.is_output else value
+        settings[name] = _path_in_folder(name, expanded, folder) if setting.role.is_input else expanded
     return settings
 
 
@@ -310,7 +307,7 @@ def _path_in_folder(key: str, value: object, folder: str) -> object:
     if not (folder and value and isinstance(value, str)):
         return value
     built_in = {"model": [*MODELS], "teacher": [*MODELS], "agent_program": shipped_programs(), "cluster": ["auto"]}
-    if key in _SET_KEYS:
+    if _SETTINGS[key].role is Role.SET or key == "data":
         built_in[key] = [*BENCHMARKS, *registry.names(), *registry.OTHER_NAMES]
     if value in built_in.get(key, ()):
         return value

@@ -6,11 +6,12 @@ results, the field of requests, and the refusal by an engine that would ignore i
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass
 from enum import Flag, auto
 from typing import Any
 
 from halo_forge.errors import ModelError, option_of
+from halo_forge.settings.declaring import ForTeacher, between, declared, group, setting
 
 
 class Backend(Flag):
@@ -35,8 +36,6 @@ class Control:
         llamacpp_name: its name in llama.cpp and Ollama, if that differs.
     """
 
-    metavar: str
-    help: str
     off: float
     bounds: tuple[float, float]
     backends: Backend
@@ -49,13 +48,16 @@ class Control:
 
 
 def _control(metavar: str, help_text: str, **facts: Any) -> Any:
-    return field(default=None, metadata={"control": Control(metavar, help_text, **facts)})
+    control = Control(**facts)
+    shown = f"{control.off:g}" if control.is_penalty else "off"
+    valid = between(*control.bounds)
+    return setting(help_text, metavar=metavar, shown=shown, valid=valid, teacher=ForTeacher.INHERITED, details=control)
 
 
 _LOCAL = Backend.LLAMACPP | Backend.VLLM | Backend.TORCH | Backend.OLLAMA
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@group
 class SamplingControls:
     """A part of `SamplingSettings`. ``None`` is off, whatever the engine would do by default."""
 
@@ -105,4 +107,4 @@ class SamplingControls:
                 raise ModelError(f"{who} has no {option_of(name)}; leave it out")
 
 
-CONTROLS: dict[str, Control] = {one.name: one.metadata["control"] for one in fields(SamplingControls)}
+CONTROLS: dict[str, Control] = {name: one.details for name, one in declared(SamplingControls).items()}

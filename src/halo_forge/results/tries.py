@@ -18,12 +18,12 @@ from halo_forge.results.caveats.finding import Findings, caveats_of_tries
 from halo_forge.results.revisions import MIXED_REVISIONS
 from halo_forge.results.schema import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.summary import Totals
+from halo_forge.settings.values import MAX_TRIES
 from halo_forge.store import JudgedSample, RunFiles, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Prices, Problem
 from halo_forge.types.figures import ONLY_STATED_COSTS
 from halo_forge.types.plan import total
-from halo_forge.types.verdict import MAX_TRIES
 
 _MAX_DENOMINATOR = 10**6  # limits the denominator of estimated pass counts, so that the scaled-up counts stay small
 

@@ -69,8 +69,6 @@ class Tier(StrEnum):
 
 
 AUTO = "auto"
-SANDBOX_NAMES = (AUTO, Tier.STRICT.value, Tier.CONFINED.value)
-"""The values of ``--sandbox``."""
 
 
 def account_files(uid: int | None) -> dict[str, bytes]:

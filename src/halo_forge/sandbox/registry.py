@@ -31,7 +31,6 @@ from halo_forge.errors import JudgeError, SandboxError, SandboxKilled, Shortage
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import (
     AUTO,
-    SANDBOX_NAMES,
     WORKDIR,
     Command,
     ResourceLimits,
@@ -47,6 +46,7 @@ from halo_forge.sandbox.disturbances import may_be_signalled, wait_for_stop
 from halo_forge.sandbox.resident import ResidentProgram
 from halo_forge.sandbox.supervise import Gauge
 from halo_forge.sandbox.unsafe import UnsafeSandbox
+from halo_forge.settings.values import SANDBOX_NAMES
 from halo_forge.types import Execution, KilledBy
 
 _SANDBOXES: dict[Tier, Callable[..., Sandbox]] = {

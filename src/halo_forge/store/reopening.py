@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from itertools import pairwise
 
+from halo_forge.settings.values import MAX_TRIES
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import (
@@ -24,7 +25,6 @@ from halo_forge.store.record import RunRecord
 from halo_forge.store.resume import peek
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, Sample, SampleKey
-from halo_forge.types.verdict import MAX_TRIES
 
 type SampleFilter = Callable[[Sample], bool]
 type StartOf = Callable[[Sample], Sample | None]  # the part of a sample from which it continues, if it does

@@ -17,6 +17,7 @@ from itertools import chain
 
 import msgspec
 
+from halo_forge.settings.values import MAX_TRIES
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import (
@@ -35,7 +36,6 @@ from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, FinishReason, Sample, SampleKey, SampleKeys, Turn
 from halo_forge.types.episode import Ending, Step
 from halo_forge.types.running import question_of
-from halo_forge.types.verdict import MAX_TRIES
 
 type _Histories = dict[SampleKey, tuple[Turn, ...]]
 

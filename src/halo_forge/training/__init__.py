@@ -5,6 +5,6 @@ and the plan for the machine (`machine`). `trainer` is the child process that ru
 """
 
 OFFERED = """
-    child enums examples.tokenized exporting.data exporting.model exporting.spec job raft.execute raft.outputs raft.page
+    child examples.tokenized exporting.data exporting.model exporting.spec job raft.execute raft.outputs raft.page
     raft.phases raft.plan result sft.execute spec
 """

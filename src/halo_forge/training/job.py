@@ -18,16 +18,15 @@ from typing import NamedTuple
 from halo_forge.errors import TrainingError, pluralise
 from halo_forge.models.hardware.cards import card_count, card_variables
 from halo_forge.models.weights.description import why_not_4_bits
+from halo_forge.settings.enums import DEFAULT_LAYERS, Layers
+from halo_forge.settings.values import DEFAULT_BATCH
 from halo_forge.store import files
 from halo_forge.store.lines import decode_as, encode_document
-from halo_forge.training.enums import DEFAULT_LAYERS, Layers
 from halo_forge.training.micro_batches import MemoryLimits
 from halo_forge.types import JSONObject
 from halo_forge.types.events import as_warning
 
 DEFAULT_STEPS = 30
-DEFAULT_BATCH = 8
-SEED_LIMIT = 2**32  # the training libraries accept only seeds below this
 MIN_STEPS = 20  # fewer adapter steps have never been observed to change a model
 MAX_NORM_FACTOR = 50.0  # a gradient norm above this multiple of the median so far counts as a spike
 MAX_MERGE_GAP = 0.05  # allowed change of a log-probability by merging, in nats; float32 gives a thousandth of this

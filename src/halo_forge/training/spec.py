@@ -6,55 +6,41 @@ and the ``…Spec`` below it adds the model and the data. Validation opens no fi
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable
 from enum import StrEnum
-from functools import partial
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import AfterValidator, BeforeValidator, ValidationInfo, field_validator, model_validator
+from pydantic import AfterValidator, ValidationInfo, field_validator, model_validator
 
 from halo_forge.errors import UserError, option_of, quote
 from halo_forge.models.hardware.cards import card_count, chosen_count
-from halo_forge.runs.fields import PathName, Settings, allowed, comma_separated, parsed_by, several
-from halo_forge.runs.spec import MAX_SAMPLES, Gpus, RunSettings, StyleName
-from halo_forge.training.enums import DEFAULT_LAYERS, NOT_FOR_RAFT, Control, Keep, KeepMerged, Layers, References
+from halo_forge.runs.fields import Settings, allowed, comma_separated
+from halo_forge.runs.spec import RunSettings
+from halo_forge.settings.declaring import Mode, not_for, same_as
+from halo_forge.settings.enums import Control, Keep, KeepMerged, Layers, References
+from halo_forge.settings.model import Model
+from halo_forge.settings.output import Output
+from halo_forge.settings.sampling import Sampling
+from halo_forge.settings.training import Cycles, HeldOutSampling, Lora, Sft, Testing
+from halo_forge.settings.values import GpuChoice, PathName
 from halo_forge.training.held_out import TRAINING_SETS
-from halo_forge.training.job import DEFAULT_BATCH, DEFAULT_STEPS, SEED_LIMIT, TrainSettings
+from halo_forge.training.job import DEFAULT_STEPS, TrainSettings
 from halo_forge.training.machine.machine_plan import Choices
-from halo_forge.training.teacher import Teacher, parse_teacher_options
+from halo_forge.training.teacher import Teacher
 from halo_forge.types import PromptStyle
 
-# Settings that RAFT applies itself, or that differ from phase to phase.
-_NOT_PASSED_TO_PHASES = (
-    "samples",
-    "temperature",
-    "seed",
-    "limit",
-    "only",
-    "since",
-    "until",
-    "shuffle",
-    "output",
-    "html",
-    "track",
-    "fresh",
-    "stop_after_code",
-    "max_cost",
-)
 WEIGHT_TYPES = ("f32", "f16", "bf16", "q8_0")
 
-_must = partial(allowed, fault=None)  # its messages read like "--cycles 0: give 1 or more"
 
-
-def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
-    """A validator that converts a name into a member of the enum `kind`."""
+def _one_of(kind: type[StrEnum], setting: str) -> Callable[[Any], StrEnum]:
+    """A parser that converts a name into a member of the enum `kind`."""
 
     def parse(name: Any) -> StrEnum:
         if name not in tuple(kind):
             raise UserError(f"{option_of(setting)} {name}: give {' or '.join(kind)}")
         return kind(name)
 
-    return parsed_by(parse)
+    return parse
 
 
 def _parse_layers(value: object) -> tuple[Layers, ...]:
@@ -67,15 +53,14 @@ def _parse_layers(value: object) -> tuple[Layers, ...]:
     return tuple(kind for kind in Layers if kind in names)
 
 
-_Count = Annotated[int, _must(lambda count: count >= 1, "give 1 or more")]
-_Samples = Annotated[_Count, _must(lambda count: count <= MAX_SAMPLES, f"give at most {MAX_SAMPLES}")]
-_Share = Annotated[float, _must(lambda share: 0 <= share < 1, "give 0 or more, below 1")]
-_Temperature = Annotated[float, _must(lambda value: 0 <= value <= 10, "give 0 to 10")]
-_LearningRate = Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, up to 1")]
-_References = Annotated[References | Literal["none", "unsolved", "all"], _one_of(References, "references")]
-_Epochs = Annotated[float, _must(lambda epochs: 0 < epochs <= 100, "give a number above 0, up to 100")]
+def _parse_columns(given: Any) -> tuple[str, ...]:
+    return tuple(name.lower() for name in comma_separated(given) if name)
+
+
+_parse_keep, _parse_keep_merged = _one_of(Keep, "keep"), _one_of(KeepMerged, "keep_merged")
+_parse_references, _parse_control = _one_of(References, "references"), _one_of(Control, "control")
 _WHY_ERRORS = "training takes only errors, because a model learns to copy the hidden tests that it sees; leave it out"
-_ONLY_ERRORS = _must(lambda kind: kind == "errors", _WHY_ERRORS)
+_ONLY_ERRORS = allowed(lambda kind: kind == "errors", _WHY_ERRORS, fault=None)
 _AS_DEFAULT = AfterValidator(lambda _: None)  # errors is the default, so it is accepted without --tries too
 
 
@@ -89,21 +74,10 @@ def weight_type(export: str | None) -> str | None:
     return weights if colon else "f16"
 
 
-class LoraSettings(Settings, frozen=True):
+class LoraSettings(Settings, Lora, frozen=True):
     """How an adapter is trained."""
 
-    learning_rate: _LearningRate = None
-    epochs: _Epochs = 3.0
-    batch_size: _Count = DEFAULT_BATCH
-    micro_batch: _Count = 4
-    max_length: Annotated[int | None, _must(lambda tokens: tokens >= 2, "give 2 or more")] = None
-    load_in_4bit: bool = False
-    rank: _Count = 16
-    layers: Annotated[tuple[Layers, ...] | Sequence[str] | str, parsed_by(_parse_layers)] = DEFAULT_LAYERS
-    gpus: Gpus = None
-    train_gpus: _Count = 1
-    export: str | None = None
-    llama_cpp: PathName | None = None
+    gpus: GpuChoice = same_as(Model, "gpus")
 
     @model_validator(mode="after")
     def _can_be_trained(self) -> Self:
@@ -139,21 +113,12 @@ class LoraSettings(Settings, frozen=True):
         )
 
 
-def _parse_columns(given: Any) -> tuple[str, ...]:
-    return tuple(name.lower() for name in comma_separated(given) if name)
-
-
-class SftSettings(LoraSettings, frozen=True):
+class SftSettings(LoraSettings, Sft, frozen=True):
     """The settings of ``sft train``."""
 
-    output: PathName = "models/sft"
-    prompt_columns: Annotated[Sequence[str], parsed_by(_parse_columns)] = ()
-    answer_columns: Annotated[Sequence[str], parsed_by(_parse_columns)] = ()
-    prompt_style: StyleName = PromptStyle.AUTO
-    thinking: bool | None = None
-    seed: Annotated[int, _must(lambda seed: 0 <= seed < SEED_LIMIT, f"give 0 or more, below {SEED_LIMIT}")] = 0
-    hardware_metrics: bool = True
-    fresh: bool = False
+    prompt_style: PromptStyle | Literal["auto", "chat", "completion"] = same_as(Sampling, "prompt_style")
+    hardware_metrics: bool = same_as(Output, "hardware_metrics")
+    fresh: bool = same_as(Output, "fresh")
 
     @model_validator(mode="after")
     def _names_both_kinds_of_columns(self) -> Self:
@@ -172,29 +137,14 @@ class SftSpec(SftSettings, frozen=True):
     data: PathName
 
 
-class RaftSettings(LoraSettings, RunSettings, frozen=True):
+class RaftSettings(LoraSettings, RunSettings, HeldOutSampling, Cycles, frozen=True):
     """The settings of ``raft train``. ``samples`` and ``temperature`` are those of the dev and test problems."""
 
-    cycles: _Count = 2
-    samples: _Samples = 8
-    train_samples: _Samples = 8
-    temperature: _Temperature = 0.7
-    train_temperature: _Temperature = 0.8
     top_p: float = 0.95  # stored plans include it even if the user did not set it
-    seed: int = 0
     feedback: Annotated[Literal["errors", "full"] | None, _ONLY_ERRORS, _AS_DEFAULT] = None
-    dev_share: _Share = 0.1
-    keep: Annotated[Keep | Literal["accepted", "best"], _one_of(Keep, "keep")] = Keep.ACCEPTED
-    references: _References = References.NONE
-    per_problem: _Count = 4
-    solved_above: Annotated[float, _must(lambda share: 0 < share <= 1, "give a share above 0, up to 1")] = 0.9
-    continue_training: bool = False
-    keep_merged: Annotated[KeepMerged | Literal["all", "chosen"], _one_of(KeepMerged, "keep_merged")] = KeepMerged.ALL
-    allow_in_process: bool = False
-    teacher: PathName | None = None
-    teacher_option: Annotated[Mapping[str, Any], parsed_by(parse_teacher_options)] = {}
 
-    @field_validator(*NOT_FOR_RAFT)  # before the checks of a run, whose advice would be to add or drop other options
+    # This comes before the checks of a run, whose advice would be to add or drop other options.
+    @field_validator(*not_for(Mode.TRAINING, RunSettings))
     @classmethod
     def _refuse_for_training(cls, value: object, info: ValidationInfo) -> object:
         if value != cls.model_fields[name := str(info.field_name)].default:
@@ -215,7 +165,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
 
     def phase_settings(self) -> RunSettings:
         """The settings that all sampling phases (baseline, cycles, dev and final test) have in common."""
-        names = RunSettings.model_fields.keys() - _NOT_PASSED_TO_PHASES
+        names = RunSettings.model_fields.keys() - not_for(Mode.PHASES, RunSettings)
         shared = {name: value for name, value in self if name in names}
         shared["agent"] = self.is_agent or None  # an implied --agent must give the same stored plan
         return RunSettings(**shared)
@@ -239,15 +189,8 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
         return Teacher.of(str(self.teacher), student, {"max_cost": self.max_cost, **self.teacher_option})
 
 
-class FullSettings(RaftSettings, frozen=True):
+class FullSettings(RaftSettings, Testing, frozen=True):
     """The settings of ``benchmark full``."""
-
-    train_prompts: PathName | None = None
-    train_only: PathName | None = None
-    test_share: _Share = 0.3
-    control: Annotated[Control | Literal["sham"] | None, _one_of(Control, "control")] = None
-    greedy_test: bool | None = None
-    also_test: Annotated[Sequence[PathName], parsed_by(several)] = ()
 
 
 class RaftSpec(RaftSettings, frozen=True):

@@ -16,28 +16,22 @@ from typing import Any, get_args
 
 from halo_forge._util.secrets import without_field_secrets, without_url_secrets
 from halo_forge.errors import ModelError, UserError, did_you_mean
-from halo_forge.models.base import ReasoningEffort
-from halo_forge.models.controls import CONTROLS
-from halo_forge.models.hardware.cards import GpuChoice
 from halo_forge.models.registry import ENGINES, TORCH_ENGINES, EngineRequest, check_request
 from halo_forge.models.remote.connecting.address import as_url
 from halo_forge.models.remote.keys import check_keys
 from halo_forge.runs.fields import several
 from halo_forge.runs.session.costs import require_server
-from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings
+from halo_forge.runs.spec import RunSettings
+from halo_forge.settings.declaring import ForTeacher, Stale, declared
+from halo_forge.settings.values import GpuChoice, ReasoningEffort
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import started_run
 from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject, PromptStyle
 
-# The student's values for these would not fit another model, so the teacher starts from the defaults.
-_MODEL_SPECIFIC = ("engine", "engine_option", "thinking", "reasoning_effort", "think_budget")
-_NOT_SHARED = (*_MODEL_SPECIFIC, "prompt_revision", "gpus")  # the plan has these once, for student and teacher
-_SAMPLING = ("max_tokens", "temperature", "top_p", *CONTROLS)
-_KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "gpus", "concurrency", "request_field", "header", "max_cost", *PRICE_SETTINGS)
+_KEYS = {name: one for name, one in declared(RunSettings).items() if one.teacher is not None}
+_SAMPLING = tuple(name for name, one in _KEYS.items() if one.teacher is ForTeacher.INHERITED)
 _ONLY_TEACHERS = tuple(name for name in _KEYS if name != "max_cost")  # that option is always for the teacher
-_REPEATABLE = ("engine_option", "request_field", "header")
-_NOT_IN_IDENTITY = ("concurrency", "header", "gpus", "max_cost", *PRICE_SETTINGS)
 _START = r"""(?<![\w'"`-])--"""  # not within a path such as models--owner--model, nor quoted by another program
 # An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
 _VALUE = "|".join((r"-?\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
@@ -84,7 +78,7 @@ def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dic
         if not equals:
             raise UserError(f"--teacher-option {text}: write KEY=VALUE, such as think-budget=4096")
         name = _field_name(key)
-        options[name] = [*(options.get(name) or ()), value] if value and name in _REPEATABLE else (value or None)
+        options[name] = [*(options.get(name) or ()), value] if value and _KEYS[name].repeatable else (value or None)
     return options
 
 
@@ -115,7 +109,9 @@ class Teacher:
     @classmethod
     def of(cls, model: str, student: RunSettings, options: Mapping[str, Any]) -> Teacher:
         """A teacher that is prompted, sampled and judged like the student, except for its own `options`."""
-        shared = {name: value for name, value in student.given().items() if name not in _NOT_SHARED}
+        own = {name for name, one in _KEYS.items() if one.teacher is ForTeacher.OWN}
+        own.add("prompt_revision")  # the plan has it once, for student and teacher
+        shared = {name: value for name, value in student.given().items() if name not in own}
         settings = {name: value for name, value in (shared | dict(options)).items() if value is not None}
         with teacher_errors(UserError):
             return cls(model, RunSettings(**settings))
@@ -162,7 +158,7 @@ class Teacher:
         own = {
             name: value
             for name, value in self.settings.given().items()
-            if name in _KEYS and name not in _NOT_IN_IDENTITY
+            if name in _KEYS and Stale.ANSWERS in _KEYS[name].stale
         }
         return without_teachers_secrets({"model": as_url(self.model, self.settings.engine, os.environ), **own})
 

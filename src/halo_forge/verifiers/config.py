@@ -6,11 +6,12 @@ Stored runs, the checks for resuming and comparing, the server and the cluster a
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields
 from typing import Any
 
 from halo_forge.legacy.runs import upgraded_limits
+from halo_forge.settings.judging import Verdicts
 from halo_forge.types import JSONObject, Limits
 
 # Other settings are stored only if not at their default, so that a stored run still matches after one is added.
@@ -19,19 +20,8 @@ CSHARP_COMPILERS = frozenset({"csc", "mcs"})  # a run uses the one that is insta
 
 
 @dataclass(frozen=True, kw_only=True)
-class VerdictSettings:
-    """The user's settings that decide verdicts, and are passed to the verifiers unchanged. Add new ones here.
-
-    Each field is also a field of a run's spec, and a keyword of `halo_forge.Judge`. Verifiers find it in
-    `JudgeContext.settings`.
-
-    Attributes:
-        verifier: the verifier's name; ``auto`` chooses one by the problem's language.
-        compile_flags: flags that replace the toolchain's default ones.
-    """
-
-    verifier: str = "auto"
-    compile_flags: Sequence[str] | None = None
+class VerdictSettings(Verdicts):
+    """The values of the settings that are passed to the verifiers unchanged."""
 
 
 VERDICT_SETTINGS = tuple(item.name for item in fields(VerdictSettings))

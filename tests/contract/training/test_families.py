@@ -30,9 +30,9 @@ from halo_forge.models.transformers.load import load
 from halo_forge.models.transformers.save import save_model
 from halo_forge.models.weights.directories import Checkpoint
 from halo_forge.models.weights.gguf import read_header
+from halo_forge.settings.enums import Layers
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
-from halo_forge.training.enums import Layers
 from halo_forge.training.examples.tokenized import from_teacher, load_tokenizer, write_examples
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, Job, TrainFigures, TrainSettings, check_figures
 from halo_forge.training.trainer import lora_trainer

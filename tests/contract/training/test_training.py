@@ -22,11 +22,11 @@ from halo_forge.errors import TrainingError, UserError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.messages import Request
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
+from halo_forge.settings.enums import Layers
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.training import child, done_marker
 from halo_forge.training.checkpoints import Checkpoints
-from halo_forge.training.enums import Layers
 from halo_forge.training.examples.conversations import plain_example
 from halo_forge.training.examples.tokenized import (
     IGNORED,

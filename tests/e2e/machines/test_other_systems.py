@@ -74,7 +74,7 @@ def test_names_are_checked_before_the_image_is_built(tmp_path: Path) -> None:
     code = """
 from halo_forge.cli.commands.benchmark import RunOptions
 from halo_forge.cli.container import checks, sharing
-from halo_forge.cli.roles import roles_of
+from halo_forge.settings.roles import roles_of
 
 shared = sharing.shared_by({"prompts": "humaneval", "model": "smollm2-135m", "verifier": "gccc"}, roles_of(RunOptions))
 checks.check_names(shared, engine=None, has_plugins=False)

@@ -23,8 +23,8 @@ from halo_forge.cli.container.checks import check_names
 from halo_forge.cli.container.image import write_context
 from halo_forge.cli.container.launcher import host_for, run_options
 from halo_forge.cli.container.sharing import shared_by
-from halo_forge.cli.roles import roles_of
 from halo_forge.errors import UserError
+from halo_forge.settings.roles import roles_of
 
 STORED = Path(__file__).parents[2] / "golden" / "earlier"
 HALO_FORGE = (sys.executable, "-m", "halo_forge")

@@ -16,9 +16,9 @@ from halo_forge.cli.container.image import find_image
 from halo_forge.cli.container.launcher import host_for, run_options
 from halo_forge.cli.container.sharing import Shared, shared_by
 from halo_forge.cli.options import expand_home
-from halo_forge.cli.roles import Role, roles_of
 from halo_forge.errors import StoreError, UserError
 from halo_forge.host import Host
+from halo_forge.settings.roles import Role, roles_of
 from halo_forge.store import heartbeat
 from halo_forge.store.files import lock, unlock
 

@@ -28,7 +28,7 @@ from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
 from halo_forge.errors import UserError
 from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
 from halo_forge.runs.spec import RunSettings, SampleFileSettings
-from halo_forge.training.enums import NOT_FOR_RAFT
+from halo_forge.settings.enums import NOT_FOR_RAFT
 from halo_forge.training.exporting.spec import ExportSettings
 from halo_forge.training.spec import FullSettings, RaftSettings, SftSettings
 from halo_forge.types import PromptStyle

@@ -13,7 +13,6 @@ import pytest
 import halo_forge as hf
 from halo_forge.cli.commands.benchmark import RunOptions
 from halo_forge.cli.container.sharing import shared_by
-from halo_forge.cli.roles import roles_of
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import ground_truth_of
@@ -21,6 +20,7 @@ from halo_forge.problems.own_files.exact import ExactCase, ExactRecord
 from halo_forge.problems.projects.keys import ProjectRecord
 from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.merge import merge
+from halo_forge.settings.roles import roles_of
 from halo_forge.training.sft.data import as_problem_set
 from halo_forge.training.sft.execute import _data_hash
 from halo_forge.types import Limits

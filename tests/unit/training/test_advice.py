@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import UserError
-from halo_forge.training.enums import Control, Keep, References
+from halo_forge.settings.enums import Control, Keep, References
 from halo_forge.training.examples.select import SelectionRules, TrainingCandidate, TrainingSelection, select
 from halo_forge.training.job import MIN_STEPS
 from halo_forge.training.raft.advice import report_kept, why_nothing_was_kept

@@ -14,9 +14,9 @@ import pytest
 from halo_forge.errors import StoreError, UserError
 from halo_forge.models.registry import ModelSource
 from halo_forge.models.weights.directories import ADAPTER_FILE, MODEL_FILE, model_directory
+from halo_forge.settings.enums import KeepMerged
 from halo_forge.store.files import scratch_folder
 from halo_forge.training import done_marker
-from halo_forge.training.enums import KeepMerged
 from halo_forge.training.job import ADAPTER, FINAL_MODEL
 from halo_forge.training.machine import resources
 from halo_forge.training.machine.resources import DiskNeeds

@@ -23,12 +23,12 @@ from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import official_folder
 from halo_forge.runs.session.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.spec import RunSettings, RunSpec
+from halo_forge.settings.enums import Control
 from halo_forge.store import JudgedSample, RunFiles, Times
 from halo_forge.store.lines import encode_document, encode_judged
 from halo_forge.store.ownership import declare
 from halo_forge.store.record import FORMAT
 from halo_forge.training.done_marker import NAME
-from halo_forge.training.enums import Control
 from halo_forge.training.examples.conversations import Encoded
 from halo_forge.training.examples.select import TrainingSelection
 from halo_forge.training.examples.tokenized import Example, write_examples

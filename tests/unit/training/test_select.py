@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from halo_forge.results.raft_run import Dropped
-from halo_forge.training.enums import Keep
+from halo_forge.settings.enums import Keep
 from halo_forge.training.examples.select import (
     SelectionRules,
     TrainingCandidate,

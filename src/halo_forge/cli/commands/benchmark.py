@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from dataclasses import field
-from typing import Annotated, Any, ClassVar, Literal
+from typing import Annotated, Literal
 
 import typer
 
 from halo_forge.cli import options
 from halo_forge.cli.options import AllGroups, JudgingOptions, OutputOptions, ProblemOptions
-from halo_forge.cli.roles import Role
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.models.remote.services import SERVICES
+from halo_forge.settings.decision import Hypothesis, OfEachModel
+from halo_forge.settings.declaring import REQUIRED, Mode, same_as
+from halo_forge.settings.output import Output, SampleFile, StoredAnswers
+from halo_forge.settings.problems import Inputs
+from halo_forge.settings.roles import Role
+from halo_forge.settings.sampling import Sampling
 
 OutputFormat = Literal["table", "json", "csv", "markdown", "latex"]
 
@@ -95,7 +100,7 @@ class SuiteOptions(AllGroups):
     """
 
     COMMON = ("model", "prompts", "samples", "limit", "max_time", "max_cost", "output", "html", "dry_run")
-    LEFT_OUT: ClassVar = {"model_name": "a suite's file names its models"}
+    MODE = Mode.RANKING
 
     context: typer.Context  # for `typed_options`
     file: Annotated[
@@ -133,19 +138,16 @@ class CheckpointsOptions(AllGroups):
     """
 
     COMMON = ("prompts", "base", "samples", "greedy", "limit", "max_tokens", "output", "html", "dry_run")
-    LEFT_OUT: ClassVar = {
-        **dict.fromkeys(("model", "model_name"), "the folder has the models"),
-        **dict.fromkeys(("concurrency", "max_cost", "request_field", "header"), "no server is asked"),
-    }
+    MODE = Mode.CHECKPOINTS
 
     folder: Annotated[str, options.path_argument(role=Role.FILE, metavar="FOLDER", help="The trainer's output.")]
-    prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
+    prompts: str = same_as(Inputs, "prompts", default=REQUIRED)
     base: Annotated[str | None, options.model_option(help="The untrained model.", show_default="as recorded")] = None
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
     dry_run: options.DryRun = False
 
 
-class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
+class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions, SampleFile):
     """Judge samples that exist already.
 
     A line of a JSONL file names its problem (task_id, problem_id or id) and holds either a completion, which is
@@ -165,28 +167,14 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     """
 
     COMMON = ("prompts", "protocol", "k", "output", "html", "dry_run")
-    LEFT_OUT: ClassVar = {
-        "rejudge": "nothing is generated, so --fresh does the same",
-        "retry_refused": "no server is asked",
-    }
+    MODE = Mode.SCORE
 
     context: typer.Context  # for `typed_options`
     samples_file: Annotated[
         str, options.path_argument(role=Role.FILE, metavar="SAMPLES", help="A .jsonl or .json file, or a folder.")
     ]
-    skip_unknown: Annotated[
-        bool, typer.Option("--skip-unknown", help="Skip and count the samples of problems that the set does not have.")
-    ] = False
-    thinking_opened: Annotated[
-        bool | None,
-        typer.Option(
-            "--thinking-opened/--no-thinking-opened",
-            help="Whether the chat template wrote <think>, so that a text without </think> is only thinking.",
-            show_default="as the samples show",
-        ),
-    ] = None
-    prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
-    protocol: options.Protocol = None
+    prompts: str = same_as(Inputs, "prompts", default=REQUIRED)
+    protocol: str | None = same_as(Sampling, "protocol")
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing.")] = (
         False
     )
@@ -217,7 +205,7 @@ class UpdateOptions(JudgingOptions):
             "--prompts", "-p", help="Where the problems are now.", show_default="where each run had them"
         ),
     ] = None
-    rejudge: options.Rejudge = False
+    rejudge: bool = same_as(StoredAnswers, "rejudge")
 
 
 class MergeOptions(Options):
@@ -239,9 +227,9 @@ class MergeOptions(Options):
             "--prompts", "-p", help="Where the problems are now.", show_default="where the shards had them"
         ),
     ] = None
-    output: options.Output = None
+    output: str | None = same_as(Output, "output")
     as_json: options.AsJson = False
-    html: options.Html = None
+    html: str | None = same_as(Output, "html")
 
 
 class CompareOptions(Options):
@@ -265,8 +253,8 @@ class CompareOptions(Options):
     k: Annotated[str, typer.Option(metavar="K,K,…", help="Show pass@k for these k. The first one decides.")] = "1"
     tries: Annotated[int, typer.Option(help="Compare the pass rates after this many tries.")] = 1
     baseline: options.Baseline = None
-    metrics: options.Metrics = None
-    require: options.Require = None
+    metrics: str | None = same_as(Output, "metrics")
+    require: str | None = same_as(Hypothesis, "require")
     margin: Annotated[
         float | None, typer.Option(metavar="POINTS", help="The margin of --require, in percentage points.")
     ] = None
@@ -275,16 +263,12 @@ class CompareOptions(Options):
     output: Annotated[
         str | None, options.output_option("FILE", "Also write everything as JSON; '-' prints it instead.")
     ] = None
-    html: options.Html = None
+    html: str | None = same_as(Output, "html")
     figures: options.Figures = None
     verbose: options.Verbose = False
 
 
-def _price_of_each(tokens: str) -> Any:
-    return typer.Option(metavar="USD", help=f"The price of a million {tokens}; give it twice if the models differ.")
-
-
-class DecideOptions(AllGroups):  # they apply to both models
+class DecideOptions(AllGroups, Hypothesis, OfEachModel):  # type: ignore[misc]  # the groups apply to both models
     """Sample two models only until their difference is settled.
 
     The first model is the baseline. The second ends as better, worse, within the margin, or undecided. Problems come in
@@ -303,14 +287,7 @@ class DecideOptions(AllGroups):  # they apply to both models
     """
 
     COMMON = ("model", "prompts", "margin", "require", "max_samples", "output", "html", "dry_run")
-    LEFT_OUT: ClassVar = {
-        "samples": "the plan of the interim analyses sets it, up to --max-samples",
-        "shard": "each interim analysis needs all samples so far",
-        "k": "the decision is on pass@1",
-        "metrics": "the decision is on pass@1",
-        "track": "both results end where the difference was settled, which biases each of them",
-        "results_jsonl": "the results are rewritten at each interim analysis; their sample files have the verdicts",
-    }
+    MODE = Mode.DECIDE
 
     model: Annotated[
         list[str],
@@ -318,20 +295,8 @@ class DecideOptions(AllGroups):  # they apply to both models
             "--model", "-m", help="Give it twice, the baseline first. One may be the result of an earlier run."
         ),
     ] = field()  # type: ignore[assignment]
-    model_name: Annotated[
-        list[str] | None, options.text_option(metavar="NAME", help="Give it twice: the models' names in results.")
-    ] = None  # type: ignore[assignment]
-    prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
-    margin: Annotated[
-        float | None, typer.Option(metavar="POINTS", help="Ignore differences of up to this many percentage points.")
-    ] = None
-    require: options.Require = None
-    price_in: Annotated[list[float] | None, _price_of_each("prompt tokens")] = None  # type: ignore[assignment]
-    price_out: Annotated[list[float] | None, _price_of_each("generated tokens")] = None  # type: ignore[assignment]
-    price_cached: Annotated[list[float] | None, _price_of_each("cached tokens")] = None  # type: ignore[assignment]
-    price_cache_write: Annotated[list[float] | None, _price_of_each("cache writes")] = None  # type: ignore[assignment]
+    prompts: str = same_as(Inputs, "prompts", default=REQUIRED)
     dry_run: options.DryRun = False
-    max_samples: options.MaxSamples = None
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "in results/")] = None
 
 
@@ -366,7 +331,7 @@ class ReportOptions(Options):
         OutputFormat | None,
         typer.Option("--format", help="What to print.", show_default="table, unless a file is written"),
     ] = None
-    html: options.Html = None
+    html: str | None = same_as(Output, "html")
     figures: options.Figures = None
     atif: Annotated[
         str | None, options.path_option(metavar="DIR", help="Also write an agent's episodes as ATIF, one file each.")

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated
 
 from typer import Option
 
 from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions, SamplingOptions
-from halo_forge.cli.roles import Role
+from halo_forge.settings.data import Export
+from halo_forge.settings.decision import Hypothesis
+from halo_forge.settings.declaring import Mode, same_as
+from halo_forge.settings.output import Output
+from halo_forge.settings.roles import Role
 
 
-class DataExportOptions(ProblemOptions):
+class DataExportOptions(ProblemOptions, Export):
     """Write verified answers, or problems, as a file for a trainer.
 
     \b
@@ -37,32 +41,12 @@ class DataExportOptions(ProblemOptions):
         "overwrite",
         "as_json",
     )
-    LEFT_OUT: ClassVar = {"shard": "trainers divide a file among their processes themselves"}
+    MODE = Mode.DATA_EXPORT
 
     sources: Annotated[
         list[str], options.path_argument(metavar="SOURCE", help="Results or folders of them, or one problem set.")
     ]
     output: Annotated[str, options.output_option("FILE", "A .jsonl or .parquet file.")]
-    format: Annotated[Literal["sft", "pairs", "kto", "grpo", "verl"], Option(help="The kind of rows.")] = "sft"
-    prompts: Annotated[
-        str | None,
-        options.set_option(
-            "--prompts",
-            "-p",
-            help="The problems that the results were measured on.",
-            show_default="found by the set's name",
-        ),
-    ] = None
-    per_problem: Annotated[
-        int | None,
-        Option(metavar="N", help="Keep at most N accepted and N failed answers per problem.", show_default="4"),
-    ] = None
-    seed: Annotated[int | None, Option(metavar="N", help="The seed for choosing answers.", show_default="0")] = None
-    allow_test_problems: Annotated[
-        bool, Option("--allow-test-problems", help="Allow benchmark problems, although that contaminates the test.")
-    ] = False
-    allow_in_process: options.AllowInProcess = False
-    overwrite: Annotated[bool, Option("--overwrite", help="Replace the file if it exists.")] = False
     as_json: options.AsJson = False
 
 
@@ -84,14 +68,7 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # th
     settled. 2 a mistake in the command or its files, 3 samples are missing, 130 stopped.
     """
 
-    LEFT_OUT: ClassVar = {
-        "prompts": "the problem set is the value of --check",
-        "shard": "each interim analysis needs all samples so far",
-        "samples": "the plan of the interim analyses sets it, up to --max-samples",
-        "sampling": "the model and the file must be sampled alike, whatever their files say",
-        "prompt_style": "the check is about the file's default prompts; for others, use benchmark decide",
-        "protocol": "the check is about the prompts that the file gets by default",
-    }
+    MODE = Mode.MODEL_EXPORT
 
     model: Annotated[
         str,
@@ -108,8 +85,8 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # th
     margin: Annotated[
         float | None, Option(metavar="POINTS", help="The percentage points of pass@1 that the file may lose.")
     ] = None
-    max_samples: options.MaxSamples = None
-    html: options.Html = None
+    max_samples: int | None = same_as(Hypothesis, "max_samples")
+    html: str | None = same_as(Output, "html")
     gguf: Annotated[
         str | None,
         options.path_option(

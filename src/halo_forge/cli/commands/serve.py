@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 import typer
 
-from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, path_option, text_option
-from halo_forge.cli.roles import Role
+from halo_forge.settings.declaring import Mode, same_as
+from halo_forge.settings.roles import Role
+from halo_forge.settings.sampling import Agent
+from halo_forge.settings.training import Cycles
 
 
 class ServeOptions(JudgingOptions):
@@ -27,11 +29,7 @@ class ServeOptions(JudgingOptions):
     """
 
     COMMON = ("port", "host", "token", "queue")
-    LEFT_OUT: ClassVar = {
-        "verifier": "each request names its language",
-        "cluster": "a server is itself a machine of a cluster",
-        "unsafe": "a server runs other people's programs, so it always has a sandbox",
-    }
+    MODE = Mode.SERVE
 
     context: typer.Context = None  # type: ignore[assignment]  # typer fills it in, for `typed_options`
     port: Annotated[int, typer.Option(help="0 takes a free port.")] = 8080
@@ -64,8 +62,8 @@ class ServeOptions(JudgingOptions):
     max_steps: Annotated[
         int | None, typer.Option(metavar="N", help="Allow at most N commands per episode.", show_default="100")
     ] = None
-    agent_config: options.AgentConfig = None
-    allow_in_process: options.AllowInProcess = False
+    agent_config: str | None = same_as(Agent, "agent_config")
+    allow_in_process: bool = same_as(Cycles, "allow_in_process")
     no_verdict: Annotated[
         str,
         text_option(metavar="REWARD", help="What /get_reward gives an answer without a verdict: a number, or 'error'."),

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated
 
 import typer
 
 from halo_forge.cli import completion, options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions
-from halo_forge.cli.roles import Role, with_role
 from halo_forge.cli.typer_adapter import Options
+from halo_forge.settings.declaring import Mode, same_as
+from halo_forge.settings.judging import Judging
+from halo_forge.settings.problems import Problems
+from halo_forge.settings.roles import Role, with_role
 
 VIEW_PORT = 8766
 
@@ -33,7 +36,7 @@ class ShowOptions(Options):
 
     problem_set: SetArgument
     problem_id: Annotated[str | None, options.text_argument(metavar="ID", help="Show this problem in full.")] = None
-    key: options.KeyOption = None
+    key: list[str] | None = same_as(Problems, "key")
 
 
 class CheckOptions(ProblemOptions, JudgingOptions):
@@ -46,10 +49,7 @@ class CheckOptions(ProblemOptions, JudgingOptions):
     the command or its files, 3 something could not be judged, 130 stopped.
     """
 
-    LEFT_OUT: ClassVar = {
-        "prompts": "the set is the command's argument",
-        "shard": "audits cannot be merged; --cluster spreads one over machines",
-    }
+    MODE = Mode.AUDIT
 
     problem_set: SetArgument
     output: Annotated[
@@ -70,12 +70,7 @@ class StrengthenOptions(ProblemOptions, JudgingOptions):
     Exit status: 0 done, 2 a mistake in the command or its files, 3 something could not be judged, 130 stopped.
     """
 
-    LEFT_OUT: ClassVar = {
-        "prompts": "the set is the command's argument",
-        "shard": "one file is written",
-        "cluster": "C++ references need a second judge, with sanitizers",
-        "verifier": "each problem keeps its language and its tests",
-    }
+    MODE = Mode.STRENGTHEN
 
     problem_set: SetArgument
     output: Annotated[str | None, options.output_option("FILE", "The new problem file.", "SET-strong.jsonl")] = None
@@ -96,12 +91,7 @@ class PrepareOptions(ProblemOptions, JudgingOptions):
     """
 
     COMMON = ("limit", "only", "fresh")
-    LEFT_OUT: ClassVar = {
-        "prompts": "the set is the command's argument",
-        **dict.fromkeys(options.VERDICT_OPTIONS, "no answer is judged"),
-        "workers": "dependencies are prepared one after another, because some need others",
-        "cluster": "each machine of a cluster prepares its own when a run starts",
-    }
+    MODE = Mode.PREPARE
 
     problem_set: SetArgument
     fresh: Annotated[bool, typer.Option("--fresh", help="Prepare everything again, even if cached.")] = False
@@ -166,7 +156,7 @@ class DoctorOptions(Options):
     gpu: Annotated[
         bool, typer.Option("--gpu", help="Test generating and training with a tiny model instead. Takes a few minutes.")
     ] = False
-    cluster: options.Cluster = None
+    cluster: str | None = same_as(Judging, "cluster")
 
 
 class ManualOptions(Options):

@@ -11,7 +11,6 @@ from urllib.parse import urlsplit
 from halo_forge._util.readers.loader_names import without_function
 from halo_forge.cli.container.channel import local_address
 from halo_forge.cli.container.sharing import Shared
-from halo_forge.cli.roles import Role
 from halo_forge.errors import ModelError, UserError, did_you_mean, quote, quote_path
 from halo_forge.host import shell_quote
 from halo_forge.models.registry import AUTO, find_model
@@ -22,6 +21,7 @@ from halo_forge.models.remote.keys import check_keys
 from halo_forge.models.remote.services import SERVICES, named_service
 from halo_forge.problems import registry
 from halo_forge.problems.storage import hub
+from halo_forge.settings.roles import Role
 from halo_forge.verifiers.names import require_verifier
 
 

@@ -28,9 +28,9 @@ from halo_forge.cli.container.channel import Channel, Kind, listen, local_addres
 from halo_forge.cli.container.image import Image, build, find_image
 from halo_forge.cli.container.sharing import Shared, shared_by
 from halo_forge.cli.container.start import CACHE, Start, User
-from halo_forge.cli.roles import Role
 from halo_forge.errors import Cancelled, HaloForgeError, UserError, convert_errors, last_line, os_errors, quote_path
 from halo_forge.host import HOST_VARIABLE, Host, program, user_shell
+from halo_forge.settings.roles import Role
 
 _PREFIX = "/host"
 _IMAGE_DIRECTORIES = {

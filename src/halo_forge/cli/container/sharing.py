@@ -12,11 +12,11 @@ from pathlib import Path
 
 from halo_forge._util.readers.decoding import decode
 from halo_forge._util.readers.loader_names import is_loader, without_function
-from halo_forge.cli.roles import Role
 from halo_forge.cli.variables import Entry, variables_set
 from halo_forge.errors import UserError, os_errors, quote_path
 from halo_forge.host import PATH_MARKS
 from halo_forge.models.remote.services import named_service, provider_at
+from halo_forge.settings.roles import Role
 
 _SUITE_ROLES = {"models": Role.MODEL, "model": Role.MODEL, "benchmarks": Role.SET, "prompts": Role.SET}  # in its file
 _LOCAL_SERVER = re.compile(

@@ -16,7 +16,8 @@ from halo_forge.experiments.checkpoints import as_suite, measure_curve, plan_cur
 from halo_forge.experiments.suite import plan_suite, run_suite
 from halo_forge.experiments.suite_file import Suite, read_suite, suite_of
 from halo_forge.report.terminal.progress import Display
-from halo_forge.runs.spec import PRICE_SETTINGS, RunSpec
+from halo_forge.runs.spec import RunSpec
+from halo_forge.settings.output import PRICE_SETTINGS
 from halo_forge.types.events import Note
 
 _FOR_WHOLE_SUITE = {"output", "html", "fresh", "rejudge", "max_cost", "max_time"}

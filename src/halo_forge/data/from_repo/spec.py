@@ -3,60 +3,29 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Annotated, Self
+from typing import Self
 
-from pydantic import Field, model_validator
+from pydantic import model_validator
 
 from halo_forge.errors import UserError, option_of
 from halo_forge.problems.selection import Selection
-from halo_forge.runs.fields import PathName, between, parsed_by, several
 from halo_forge.runs.spec import JudgingSettings
-from halo_forge.verifiers.config import VERDICT_SETTINGS
+from halo_forge.settings.data import FromRepo
+from halo_forge.settings.declaring import Mode, not_for
+from halo_forge.settings.values import PathName
 
-NOT_FOR_FROM_REPO = (*VERDICT_SETTINGS, "time_limit", "memory_limit", "cluster")
-"""The judging settings that making a set does not take. `halo_forge.cli.commands.from_repo` has the reason for each."""
 
-
-class FromRepoSettings(JudgingSettings, frozen=True):
-    """The settings of ``data from-repo``.
-
-    Attributes:
-        commits: whether to make tasks from commits, even if there are Python functions to use.
-        test: a shell command that runs the tests. It implies `commits`.
-        tests: the files or directories of the tests to use; if empty, those that the test runner finds.
-        env: the variables that the tests get, as ``NAME`` or ``NAME=VALUE``. It implies `commits`.
-        keep_file: tracked files such as ``.env.test`` to include although they may be secret. It implies `commits`.
-        describe: the model that writes the description of each task. It implies `commits`.
-        show_tests: whether an agent gets the tests that judge it. It implies `commits`.
-        all_tests: whether a large suite judges each task whole. It implies `commits`.
-        install: whether a commit whose tests fail gets the packages that it declares. It implies `commits`.
-        database: the servers that run in each sandbox, each as a name or a URL. It implies `commits`.
-        fill_in: makes fill-in-the-middle problems, which show this many tokens of the file around the function's body.
-        fresh: whether to replace a set that is in `output`.
-    """
+class FromRepoSettings(JudgingSettings, FromRepo, frozen=True):
+    """The settings of ``data from-repo``."""
 
     output: PathName
-    commits: bool = False
-    test: str | None = None
-    since: str | None = None
-    limit: int | None = None
-    tests: Annotated[Sequence[PathName], parsed_by(several)] = ()
-    env: Annotated[Sequence[str], parsed_by(several), Field(repr=False)] = ()
-    keep_file: Annotated[Sequence[PathName], parsed_by(several)] = ()
-    describe: PathName | None = None
-    show_tests: bool = False
-    all_tests: bool = False
-    install: bool = False
-    database: Annotated[Sequence[str], parsed_by(several), Field(repr=False)] = ()
-    fill_in: Annotated[int | None, between(64, 1_000_000, "tokens")] = None
-    fresh: bool = False
 
     @model_validator(mode="after")
     def _fits_repositories(self) -> Self:
-        for name in sorted(self.given().keys() & NOT_FOR_FROM_REPO):
+        for name in sorted(self.given().keys() & not_for(Mode.FROM_REPO, JudgingSettings)):
             raise UserError(f"{option_of(name)} is for judging answers, not for making a set; leave it out")
         if self.test is not None and not self.test.strip():
             raise UserError("--test is empty; give a command that runs the tests")

@@ -21,14 +21,16 @@ from halo_forge._util.processes.closing import Closeable, on_failure
 from halo_forge._util.processes.remote import RemoteObject
 from halo_forge.errors import JudgeError, UserError, did_you_mean, quote, require_linux, reword_options_in_errors
 from halo_forge.integrations.environment.trl import Agent, TrlRollouts
+from halo_forge.settings.declaring import Mode, declared
+from halo_forge.settings.judging import Judging
+from halo_forge.settings.problems import Problems
+from halo_forge.settings.sampling import Agent as AgentSettings
+from halo_forge.settings.sampling import Sampling
 from halo_forge.types import JSONObject, Verdict
-from halo_forge.verifiers.config import VERDICT_SETTINGS
 
 SETTINGS = (
-    *("key", "limit", "only", "since", "until", "shuffle", "shard"),
-    *("agent_format", "agent_config", "max_steps", "system_prompt"),
-    *("time_limit", "memory_limit", "python", "workers", "cluster", "sandbox"),
-    *(name for name in VERDICT_SETTINGS if name != "verifier"),
+    *(name for name, one in declared(Problems, Judging).items() if Mode.ENVIRONMENT not in one.not_for),
+    *(name for name, one in declared(AgentSettings, Sampling).items() if Mode.ENVIRONMENT in one.also_for),
 )
 """The settings of a run that an environment takes too."""
 EPISODE_OVER = "The episode is over, so the command was not run."

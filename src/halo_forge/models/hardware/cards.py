@@ -5,13 +5,11 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Callable, Mapping
-from typing import Literal
 
 from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models.base import gc_paused, limit_openmp_spinning
+from halo_forge.settings.values import GpuChoice
 from halo_forge.types.events import Listener, Note
-
-GpuChoice = int | Literal["all"] | None
 
 _CUDA, _HIP = "CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"  # ROCm reads both, and prefers the second
 _SPLITTING_OPTIONS = ("tensor_parallel_size", "pipeline_parallel_size", "gpus_per_replica")

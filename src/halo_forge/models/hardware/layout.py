@@ -12,8 +12,9 @@ from dataclasses import dataclass, field, replace
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, pluralise
 from halo_forge.models.base import GGUF_ENGINES
-from halo_forge.models.hardware.cards import GpuChoice, cards_per_replica, chosen_count
+from halo_forge.models.hardware.cards import cards_per_replica, chosen_count
 from halo_forge.models.weights.description import ModelDescription
+from halo_forge.settings.values import GpuChoice
 
 PROCESS_BYTES = 2 * 10**9  # the main memory of a process that uses a GPU through torch
 _VLLM_SHARE = 0.88  # of vLLM's memory, for the weights and the KV cache. The rest is for activations and CUDA graphs

@@ -17,7 +17,6 @@ from halo_forge.errors import JudgeError, SandboxError, Shortage, UserError, os_
 from halo_forge.sandbox.base import (
     AUTO,
     PAYLOAD_FD,
-    SANDBOX_NAMES,
     UNLIMITED_S,
     USER,
     WORKDIR,
@@ -34,6 +33,7 @@ from halo_forge.sandbox.workspace.arguments import PathName, Paths
 from halo_forge.sandbox.workspace.changes import File, Snapshot
 from halo_forge.sandbox.workspace.files import Files
 from halo_forge.sandbox.workspace.real_paths import RealPaths
+from halo_forge.settings.values import SANDBOX_NAMES
 from halo_forge.types import Execution, KilledBy
 
 PROGRAMS = f"{WORKDIR}/.local/bin"

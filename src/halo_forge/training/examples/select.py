@@ -25,7 +25,7 @@ from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.answers.lexer import lexer_for
 from halo_forge.errors import JudgeError
 from halo_forge.results.raft_run import Dropped
-from halo_forge.training.enums import Keep, References
+from halo_forge.settings.enums import Keep, References
 from halo_forge.training.examples.episodes import ended_by_itself, episode_length
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn, Verdict
 

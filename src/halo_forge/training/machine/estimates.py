@@ -17,7 +17,7 @@ from pathlib import Path
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import pip_install, pluralise
 from halo_forge.models.gguf_export.dequantize import unpacked_path
-from halo_forge.models.hardware.cards import GpuChoice, idle_note
+from halo_forge.models.hardware.cards import idle_note
 from halo_forge.models.hardware.layout import EngineChoice, Machine
 from halo_forge.models.packages import not_installed
 from halo_forge.models.preview import local_path, missing_download
@@ -25,7 +25,8 @@ from halo_forge.models.registry import ModelSource
 from halo_forge.models.weights import hub
 from halo_forge.models.weights.description import KERNEL_PACKAGES, ModelDescription
 from halo_forge.report.content.training_plan_text import first_estimate_line
-from halo_forge.training.enums import KeepMerged
+from halo_forge.settings.enums import KeepMerged
+from halo_forge.settings.values import GpuChoice
 from halo_forge.training.job import SAMPLES_AT_ONCE, Speeds, TrainFigures, TrainSettings
 from halo_forge.training.machine.machine_plan import Choices, MachinePlan, plan_machine
 from halo_forge.training.machine.memory import Device

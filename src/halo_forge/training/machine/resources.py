@@ -9,7 +9,7 @@ from halo_forge._util.caching.cache import free_bytes
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import UserError, pluralise
 from halo_forge.models.weights.directories import resolve
-from halo_forge.training.enums import KeepMerged
+from halo_forge.settings.enums import KeepMerged
 
 OPTIMISER_COPIES = 3  # adapter-sized tensors: the gradient, and AdamW's two moments
 _MAX_MERGED = 3  # with `KeepMerged.CHOSEN`: the best cycle so far, the one before the newest, and the newest

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from halo_forge.errors import pluralise
 from halo_forge.results.raft_run import Dropped, shown_reasons
-from halo_forge.training.enums import Keep, References
+from halo_forge.settings.enums import Keep, References
 from halo_forge.training.examples.select import SelectionRules, TrainingCandidate, TrainingSelection
 from halo_forge.training.raft.plan import Plan
 from halo_forge.types import FinishReason, JSONObject, Problem, Sample

@@ -12,9 +12,10 @@ from typing import Any, NamedTuple, cast
 
 from halo_forge.errors import option_of
 from halo_forge.runs.estimates.precision import half_width
-from halo_forge.training.enums import References
+from halo_forge.settings.enums import References
+from halo_forge.settings.values import DEFAULT_BATCH
 from halo_forge.training.held_out import TRAINING_SETS
-from halo_forge.training.job import DEFAULT_BATCH, DEFAULT_STEPS, largest_batch
+from halo_forge.training.job import DEFAULT_STEPS, largest_batch
 from halo_forge.training.spec import FullSpec, RaftSettings, RaftSpec
 from halo_forge.training.split import Split
 

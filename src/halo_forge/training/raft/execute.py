@@ -48,11 +48,11 @@ from halo_forge.runs.session.inputs import download_model, read_ids, refuse_untr
 from halo_forge.runs.session.judging import in_language_of, open_judging
 from halo_forge.runs.session.outputs import check_writable, page_output, path_of, safe_name
 from halo_forge.runs.session.publish import track
+from halo_forge.settings.enums import Control, Keep, KeepMerged, References
 from halo_forge.store import RunFiles
 from halo_forge.store.files import is_special_file
 from halo_forge.store.ownership import check_movable, declare
 from halo_forge.training.done_marker import refuse_if_locked
-from halo_forge.training.enums import Control, Keep, KeepMerged, References
 from halo_forge.training.examples.continuations import failing
 from halo_forge.training.examples.forgeable import without_forgeable
 from halo_forge.training.examples.references import JudgedReferences, passing_references

@@ -29,13 +29,13 @@ from halo_forge.problems.checks.shown_tests import copies_shown_tests
 from halo_forge.problems.vacuous import is_vacuous
 from halo_forge.results.raft_run import BASELINE, FINAL, REFERENCE_CYCLE, SHAM, Dropped
 from halo_forge.runs.session.inputs import id_file
+from halo_forge.settings.enums import KeepMerged, References
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import started_run
 from halo_forge.store.lines import decode_as, decode_lines, encode_document
 from halo_forge.store.record import RunRecord
 from halo_forge.store.tries import with_histories
 from halo_forge.training import done_marker
-from halo_forge.training.enums import KeepMerged, References
 from halo_forge.training.examples.continuations import as_continuation
 from halo_forge.training.examples.conversations import Encoded, Remark, Unlearnable, remark_lines
 from halo_forge.training.examples.episodes import encode_episode

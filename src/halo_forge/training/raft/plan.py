@@ -8,8 +8,8 @@ from pathlib import Path
 
 from halo_forge.legacy.trainings import PROCEDURE_CHANGES
 from halo_forge.runs.spec import RunSettings
+from halo_forge.settings.enums import Control
 from halo_forge.store import RunFiles
-from halo_forge.training.enums import Control
 from halo_forge.training.examples.select import SelectionRules
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
 from halo_forge.training.raft.defaults import Defaults

@@ -13,7 +13,9 @@ from dataclasses import dataclass, field, replace
 from halo_forge.errors import StoreError
 from halo_forge.legacy.trainings import FIRST_RULES_REVISION, upgraded_plan
 from halo_forge.models.registry import without_device_options
-from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings
+from halo_forge.runs.spec import RunSettings
+from halo_forge.settings.declaring import Stale, declared
+from halo_forge.settings.output import PRICE_SETTINGS
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import stored_record
@@ -23,7 +25,6 @@ from halo_forge.training.teacher import without_teachers_secrets
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
-_HARDWARE_SETTINGS = ("workers", "cluster", "sandbox", "hardware_metrics", "gpus")
 _NOT_COMPARED = ("model", "limit", "processes", "defaults", "may_have_other_ids")
 
 
@@ -38,7 +39,8 @@ class GivenSettings(Section):
 
     def without_hardware(self) -> JSONObject:
         settings = replace(self, engine_option=without_device_options(self.engine_option))
-        return _without(settings.to_json(), _HARDWARE_SETTINGS)
+        harmless = [name for name, one in declared(RunSettings).items() if one.stale is Stale.NOTHING]
+        return _without(settings.to_json(), (*harmless, "sandbox"))
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -30,10 +30,10 @@ from halo_forge.runs.from_model.episodes import plan_episodes
 from halo_forge.runs.session.costs import require_prices
 from halo_forge.runs.session.inputs import MIN_ANSWER_TOKENS
 from halo_forge.runs.spec import RunSettings, RunSpec
+from halo_forge.settings.enums import KeepMerged
 from halo_forge.store import RunFiles
 from halo_forge.store.resume import StoredProgress, peek
 from halo_forge.training.done_marker import is_complete
-from halo_forge.training.enums import KeepMerged
 from halo_forge.training.examples.thinking_notes import teacher_notes
 from halo_forge.training.examples.tokenized import load_tokenizer
 from halo_forge.training.job import TrainFigures

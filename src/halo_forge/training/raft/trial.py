@@ -16,8 +16,8 @@ from halo_forge.errors import TrainingError, UserError, convert_errors, last_lin
 from halo_forge.host import log_folder
 from halo_forge.models.hardware.cards import card_count, chosen_count
 from halo_forge.models.weights.directories import weight_bytes
+from halo_forge.settings.enums import References
 from halo_forge.store import files
-from halo_forge.training.enums import References
 from halo_forge.training.examples.tokenized import Example, with_end, write_examples
 from halo_forge.training.job import TrainFigures, TrainSettings, read_figures
 from halo_forge.training.machine.resources import DiskNeeds

@@ -18,8 +18,8 @@ from halo_forge.models.registry import AUTO, TORCH_ENGINES, missing_packages_for
 from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
 from halo_forge.runs.estimates.planning import BYTES_PER_TOKEN, TEMPLATE_TOKENS, estimated_tokens
 from halo_forge.runs.spec import RunSettings
+from halo_forge.settings.enums import References
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
-from halo_forge.training.enums import References
 from halo_forge.training.machine.estimates import Work
 from halo_forge.training.machine.resources import DiskNeeds
 from halo_forge.training.raft.agent import student_sampling

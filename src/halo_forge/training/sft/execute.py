@@ -36,6 +36,7 @@ from halo_forge.runs.resuming.digests import verdict_digest
 from halo_forge.runs.session.inputs import download_model, refuse_untrainable, trainable
 from halo_forge.runs.session.outputs import check_writable
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.settings.values import DEFAULT_BATCH
 from halo_forge.store import files
 from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
@@ -54,16 +55,7 @@ from halo_forge.training.examples.tokenized import (
     write_examples,
 )
 from halo_forge.training.held_out import without_own_tests
-from halo_forge.training.job import (
-    ADAPTER,
-    DEFAULT_BATCH,
-    FINAL_MODEL,
-    JOB_FILE,
-    Job,
-    TrainSettings,
-    read_figures,
-    with_many_steps,
-)
+from halo_forge.training.job import ADAPTER, FINAL_MODEL, JOB_FILE, Job, TrainSettings, read_figures, with_many_steps
 from halo_forge.training.machine.estimates import Work, described, estimate, first_estimate, unknown_note
 from halo_forge.training.machine.machine_plan import plan_machine, refuse_before_download
 from halo_forge.training.machine.memory import describe_base

@@ -20,7 +20,7 @@ from transformers.pytorch_utils import Conv1D
 
 from halo_forge.errors import TrainingError
 from halo_forge.models.transformers.load import takes_images
-from halo_forge.training.enums import Layers
+from halo_forge.settings.enums import Layers
 from halo_forge.training.job import TrainSettings
 
 _ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv|RecurrentBlock|xLSTMLayer")  # in class names

@@ -41,14 +41,14 @@ from halo_forge.models.transformers.load import (
 from halo_forge.models.transformers.save import save_model
 from halo_forge.models.weights.directories import resolve
 from halo_forge.sandbox import cgroups
+from halo_forge.settings.enums import Layers
+from halo_forge.settings.values import SEED_LIMIT
 from halo_forge.training.checkpoints import Checkpoint, Checkpoints, interval
-from halo_forge.training.enums import Layers
 from halo_forge.training.examples.tokenized import read_examples
 from halo_forge.training.job import (
     ADAPTER,
     FINAL_MODEL,
     LOADING_STAGE,
-    SEED_LIMIT,
     TRAINING_STAGE,
     Job,
     Speeds,

@@ -25,6 +25,15 @@ class Role(Enum):
     VARIABLE = auto()
     TRACKER = auto()
 
+    @property
+    def is_input(self) -> bool:
+        """Whether the text may be the path of something that is read."""
+        return self in (Role.PATH, Role.FILE, Role.SET, Role.MODEL, Role.SERVERS)
+
+    @property
+    def is_output(self) -> bool:
+        return self in (Role.OUTPUT_FILE, Role.OUTPUT_FOLDER)
+
 
 def with_role(make: Callable[..., Any], *names: str, role: Role, **settings: Any) -> Any:
     """Call typer's `Option` or `Argument`, and keep the role on the result."""
