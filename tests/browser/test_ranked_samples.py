@@ -10,7 +10,7 @@ import pytest
 
 from support.patience import SOON_S
 from support.results.browsing import Watched, text_of_pdf
-from support.results.stored_runs import PROMPT, Q4, Q8, compared, page_of, stored_runs
+from support.results.stored_runs import PROMPT, Q4, Q8, compared, page_of, stored_runs, two_weeks
 from support.results.viewing import viewing
 
 pytestmark = pytest.mark.extended
@@ -58,6 +58,21 @@ def test_filters_and_counts_are_about_the_chosen_model(browser: Any, ranking: Pa
     tab.locator("#outcomes .seg.o-accepted").nth(RANKED.index(Q4)).click()
     expect(tab.locator("#model-filter")).to_have_value(Q4)
     expect(status).to_have_text("28 problems of 60, 28 samples of 240")
+    page.check()
+
+
+def test_a_cause_and_being_worse_than_the_baseline_are_filters(browser: Any, tmp_path: Path) -> None:
+    (file := tmp_path / "page.html").write_text(page_of(compared(*two_weeks(tmp_path))))
+    page = Watched.opened(browser, file)
+    tab, status = page.tab, page.tab.locator("#status")
+
+    tab.locator("#changed-causes").get_by_role("link", name="'int32' was not declared").click()
+    expect(status).to_have_text("4 problems of 24, 17 samples of 240")
+    tab.locator("#cause-filter").select_option(label="… was not declared (6)")
+    expect(status).to_have_text("3 problems of 24, 6 samples of 240")
+    tab.locator("#clear").click()
+    tab.get_by_label("Show").select_option("worse than the baseline")
+    expect(status).to_have_text("4 problems of 24, 40 samples of 240")
     page.check()
 
 

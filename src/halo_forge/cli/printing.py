@@ -17,6 +17,7 @@ from halo_forge.report.content.ranking_text import shows_differences
 from halo_forge.report.files.comparison_formats import to_csv, to_json
 from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import comparison as comparison_terminal
+from halo_forge.report.terminal.code_changes import code_change_lines
 from halo_forge.report.terminal.comparison import gate_texts
 from halo_forge.report.terminal.result import render
 from halo_forge.report.terminal.samples import ProblemView, overview_parts
@@ -25,6 +26,7 @@ from halo_forge.results.reading.inspecting import Overview, overview_of, samples
 from halo_forge.results.revisions import OTHER_REVISION, judging_options
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import is_greedy, stage_numbers
+from halo_forge.results.tries import first_try
 from halo_forge.store.lines import encode_document
 
 _UNLIMITED_WIDTH = 10_000  # columns
@@ -55,6 +57,15 @@ def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) 
             out().print()
         for line in view.lines(result, problem):
             out().print(line, soft_wrap=True)
+
+
+def print_code_changes(compared: Comparison | Leaderboard, problem_id: str) -> None:
+    """Print how the code of each result for one problem differs from the baseline's."""
+    parts = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
+    results = [first_try(row.result) for part in parts for row in part.rows]
+    results.sort(key=lambda result: result.name != compared.baseline)
+    for line in code_change_lines(samples_in(results, problem_id)):
+        out().print(line, soft_wrap=True)
 
 
 def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str], output_format: OutputFormat) -> None:

@@ -4,7 +4,7 @@
 `power` says what they can detect, and `build` combines them in a `Comparison`. `gate` has the rules of ``--require``,
 and `margin` its interval. `grid` arranges results from several benchmarks in a `board` (leaderboard). `ranking`
 orders the models, `odd_runs` leaves out what does not fit, and `resources` compares scores with costs.
-`effort` tests the tokens, steps and cost of agents.
+`effort` tests the tokens, steps and cost of agents, and `causes` the causes of failures.
 A "gap" is one problem's difference in score. Nothing here prints or writes.
 
 Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.
@@ -17,8 +17,8 @@ from halo_forge.comparison.gathering import gather
 from halo_forge.comparison.types import Category, Change, Comparison, Direction, Method, Pair, Row
 
 OFFERED = """
-    board build checks cut_answers decision feedback_gain gate grid interim limited_episodes lost_samples margin
-    odd_runs ranking resources selection statistics types
+    board build causes checks cut_answers decision feedback_gain gate grid interim limited_episodes lost_samples
+    margin odd_runs ranking resources selection statistics types
 """
 
 __all__ = [

@@ -10,7 +10,7 @@ Nothing here generates or judges samples. The data comes from `halo_forge.result
 OFFERED = """
     content.agent_text content.caveat_text content.numbers content.plan_text content.raft_text content.ranking_text
     content.training_plan_text files.atif files.comparison_formats files.figures files.table_formats html notebook
-    terminal.comparison terminal.console terminal.decision terminal.progress terminal.raft terminal.result
-    terminal.samples terminal.sentences tracking.base tracking.logged tracking.post tracking.record view.catalogue
-    view.server view.site
+    terminal.code_changes terminal.comparison terminal.console terminal.decision terminal.progress terminal.raft
+    terminal.result terminal.samples terminal.sentences tracking.base tracking.logged tracking.post tracking.record
+    view.catalogue view.server view.site
 """

@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from halo_forge._util.text import natural_sort_key
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
 from halo_forge.problems.base import ProblemSet
+from halo_forge.results.causes.counts import MAX_LISTED, largest_causes
+from halo_forge.results.causes.naming import cause_of
 from halo_forge.results.caveats.after_code import AfterCodeTally, could_stop_after_code
 from halo_forge.results.caveats.common_failure import FailureReasons
 from halo_forge.results.caveats.finding import Findings, find_caveats
@@ -66,6 +68,7 @@ class _Tally:
     first_passed: bool = False
     first_unscored_index: float = math.inf
     limited: Counter[str] = field(default_factory=Counter)
+    causes: Counter[str] = field(default_factory=Counter)
     episodes: int = 0  # those with a verdict, which `steps` and `usage` cover
     steps: int = 0
     usage: Usage = NO_TOKENS
@@ -97,6 +100,7 @@ class _Tally:
             effort=effort if self.episodes == self.n else None,
             cut=cut,
             limited=dict(sorted(self.limited.items())),
+            causes=dict(sorted(self.causes.items())),
             n=self.n,
             c=self.passed,
             hash=self.problem.hash,
@@ -256,7 +260,9 @@ class Summary:
         self.has_all_times &= len(self._timed_phases) == 1
         if judged.sample.latency is not None:
             self._latencies.append(judged.sample.latency)
-        self._failures.add(problem, judged.sample, judged.verdict)
+        if (cause := cause_of(judged.sample, judged.verdict)) is not None:
+            self._tallies[problem.id].causes[cause] += 1
+        self._failures.add(problem, judged.sample, judged.verdict, cause)
         if (episode := judged.sample.episode) is not None:
             self._episodes.add(episode, passed=judged.verdict.passed)
             tally = self._tallies[problem.id]
@@ -353,6 +359,7 @@ class Summary:
                 pass_at_k={k: estimate.bounds for k, estimate in pass_at_k.items()},
                 metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
             ),
+            causes=tuple(largest_causes(problems)[:MAX_LISTED]),
             common_failure=self._failures.most_common(has_options=run.has_sampling_options),
             missing_modules=findings[MissingPackage].samples_by_group(),
             answered_by=findings[SeveralModels].samples_by_group(),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from halo_forge.comparison import Comparison, Leaderboard, compare
@@ -51,6 +51,34 @@ def stored_run(path: Path, model: str, solved: int, problems: ProblemSet = PROBL
         store.write_problems(map(to_stored, problems.problems))
         store.write_result(result.model_dump(mode="json"))
     return path
+
+
+def run_with_errors(path: Path, model: str, undeclared: Sequence[Sequence[str]]) -> Path:
+    """A run with a list of samples for each problem. A sample uses an undeclared type, or passes if that is ``int``."""
+    problems = ProblemSet("mine", "here", PROBLEMS.problems[: len(undeclared)])
+    settings = {**RUN, "model": {"name": model}, "problems": {"name": problems.name, "languages": ["cpp"]}}
+    with RunStore.open(path, settings) as store:
+        for problem, names in zip(problems.problems, undeclared, strict=True):
+            for index, name in enumerate(names):
+                text = f"Answer {index}:\n```cpp\nint main() {{\n    {name} sum = 1;\n    return sum - 1;\n}}\n```"
+                verdict = Verdict(problem.id, index, Outcome.ACCEPTED, compiled=True)
+                if name != "int":
+                    detail = f"main.cpp:2:{index}: error: '{name}' was not declared in this scope"
+                    verdict = Verdict(problem.id, index, Outcome.COMPILE_ERROR, compiled=False, detail=detail)
+                store.add_judged(Sample(problem.id, index, text), verdict, Times(0, 1, 1, 2))
+        result = summarize(problems, store.read_judged(), (1,), settings, sum(map(len, undeclared)))
+        store.write_problems(map(to_stored, problems.problems))
+        store.write_result(result.model_dump(mode="json"))
+    return path
+
+
+def two_weeks(folder: Path, names: Sequence[str] = ("week1", "week2")) -> list[Path]:
+    """Runs on 24 problems. The second fails three with ``int32``, and both fail some with names of their own."""
+    before = [["int"] * 5] * 21 + [[name, *["int"] * 4] for name in ("total", "count", "size")]
+    after = [["int32"] * 5] * 3 + [["int32", "int32", "int", "int", "int"], *before[4:]]
+    return [
+        run_with_errors(folder / f"{name}.json", name, run) for name, run in zip(names, (before, after), strict=True)
+    ]
 
 
 def stored_runs(folder: Path, solved: Mapping[str, int], problems: ProblemSet = PROBLEMS) -> list[Path]:

@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from halo_forge.results.causes.error_line import first_reason
+from halo_forge.results.causes.naming import cause_of
 from halo_forge.results.caveats.common_failure import FailureReasons
 from halo_forge.results.schema import CommonFailure
 from halo_forge.types import (
@@ -48,9 +50,9 @@ def found(
         verdict = Verdict(problem.id, index, outcome, compiled=True, detail=words)
         if stdout is not None:
             verdict = replace(verdict, case=1, stdout=stdout.format(n=index % problems))
-        failures.add(problem, sample, verdict)
+        failures.add(problem, sample, verdict, cause_of(sample, verdict))
     for index in range(30, 30 + passed):
-        failures.add(PROBLEMS[0], Sample("p0", index, "right"), Verdict("p0", index, Outcome.ACCEPTED, compiled=True))
+        failures.add(PROBLEMS[0], Sample("p0", index, "right"), Verdict("p0", index, Outcome.ACCEPTED, True), None)
     return failures.most_common(has_options=not from_file)
 
 
@@ -65,10 +67,10 @@ TRACEBACK = "Traceback (most recent call last):\n  f()\n"
         (
             RUNTIME,
             ["exit status 1\nTraceback (most recent call last):\n  File 'main.py', line 1\n    x\nKeyError: 'a{line}'"],
-            "KeyError: …",
+            "KeyError",
         ),
         (RUNTIME, ["AttributeError: module 'solution' has no attribute '{entry}'"], "has no attribute"),
-        (RUNTIME, ["TypeError: {entry}() takes 1 positional argument but 2 were given"], "takes 1 positional"),
+        (RUNTIME, ["TypeError: {entry}() takes 1 positional argument but 2 were given"], "takes … positional"),
         (RUNTIME, ["PermissionError: [Errno 13] Permission denied: '/data/{line}'"], "Permission denied"),
         (COMPILE, ["main.cpp:{line}:10: fatal error: boost/any.hpp: No such file or directory"], "boost/any.hpp"),
         (
@@ -110,16 +112,16 @@ def test_one_reason_whatever_the_program(outcome: Outcome, details: list[str], r
     ],
 )
 def test_a_crash_is_found_behind_what_the_program_printed(before: str, reason: str, after: str) -> None:
-    failure = found(RUNTIME, f"exit status 1\n{before}{reason}{after}")
-    assert failure is not None
-    assert failure.reason == reason
+    detail = f"exit status 1\n{before}{reason}{after}"
+    assert first_reason(detail) == reason
+    assert found(RUNTIME, detail) is not None
 
 
 def test_an_uncaught_cpp_exception_is_found_behind_what_the_program_printed() -> None:
     reason = "terminate called after throwing an instance of 'std::out_of_range'"
     failure = found(RUNTIME, f"ended by SIGABRT\ndebug\n{reason}\n  what():  vector::_M_range_check")
     assert failure is not None
-    assert failure.reason == reason
+    assert failure.reason == "uncaught std::out_of_range"
 
 
 def test_what_the_sample_says() -> None:
@@ -143,7 +145,7 @@ def test_an_exception_is_found_behind_the_name_of_its_test(start: str) -> None:
 def test_a_traceback_that_the_answer_only_printed_does_not_hide_why_its_test_failed() -> None:
     failure = found(RUNTIME, "KeyError: 1\nTraceback (most recent call last):\n  f()\nOSError: handled")
     assert failure is not None
-    assert failure.reason == "KeyError: 1"
+    assert failure.reason == "KeyError"
 
 
 def test_a_missing_module_is_the_models_mistake_if_the_problem_brings_all_that_it_needs() -> None:
@@ -259,9 +261,8 @@ def test_a_syntax_error_in_a_script_is_not_blamed_on_the_compiler() -> None:
 )
 def test_the_heading_of_an_error_is_no_reason(start: str, one: str, other: str) -> None:
     assert found(RUNTIME, start + one, start + other) is None
-    common = found(RUNTIME, start + one)
-    assert common is not None
-    assert common.reason.endswith(one)
+    assert found(RUNTIME, start + one) is not None
+    assert first_reason((start + one).format(entry="f", line=1)).endswith(one)
 
 
 def test_case_is_not_called_the_only_difference_if_white_space_counts_too() -> None:
@@ -298,7 +299,8 @@ def test_no_environment_is_advised_for_a_part_of_a_module_that_is_no_package() -
 def test_the_advice_is_that_for_most_of_the_samples() -> None:
     failures = FailureReasons()
     for problem in (PROBLEMS[0], *(replace(problem, limits=LimitOverrides(cpu_s=1)) for problem in PROBLEMS[1:])):
-        failures.add(problem, Sample(problem.id, 0, "code"), Verdict(problem.id, 0, Outcome.TIME_LIMIT, compiled=True))
+        sample, verdict = Sample(problem.id, 0, "code"), Verdict(problem.id, 0, Outcome.TIME_LIMIT, compiled=True)
+        failures.add(problem, sample, verdict, cause_of(sample, verdict))
     assert "own time_limit" in str(failures.most_common())
 
 

@@ -258,6 +258,7 @@ class CompareOptions(Options):
       halo-forge benchmark compare results/base.json results/tuned.json
       halo-forge benchmark compare results/ --baseline results/sft.json --k 1,10
       halo-forge benchmark compare results/*.json --format latex
+      halo-forge benchmark compare a.json b.json --show HumanEval/3
       halo-forge benchmark compare a.json b.json --require no-worse --margin 3
     """
 
@@ -269,6 +270,9 @@ class CompareOptions(Options):
     require: options.Require = None
     margin: Annotated[
         float | None, typer.Option(metavar="POINTS", help="The margin of --require, in percentage points.")
+    ] = None
+    show: Annotated[
+        str | None, typer.Option(metavar="ID", help="Print how the code for the problem with this id differs.")
     ] = None
     force: Annotated[bool, typer.Option("--force", help="Compare even incomparable results, with a warning.")] = False
     format_: Annotated[OutputFormat, typer.Option("--format", help="What to print.")] = "table"

@@ -7,11 +7,11 @@ from pathlib import Path
 from halo_forge.cli import discard_output
 from halo_forge.cli.commands.benchmark import CompareOptions
 from halo_forge.cli.handlers.report import files_of, render_reports, write_reports
-from halo_forge.cli.printing import as_text, note_baseline, note_sampled_gain, print_comparison
+from halo_forge.cli.printing import as_text, note_baseline, note_sampled_gain, print_code_changes, print_comparison
 from halo_forge.cli.terminal import err, note, stoppable
 from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Rule, gather, tabulate
-from halo_forge.errors import StoreError
+from halo_forge.errors import StoreError, UserError
 from halo_forge.report.terminal.progress import Display
 from halo_forge.results.result_file import is_comparison
 from halo_forge.results.revisions import have_different_judges
@@ -25,6 +25,8 @@ from halo_forge.store.ownership import Output, declare, read_document
 def compare_results(options: CompareOptions) -> int:
     """Compare results, print the comparison and write the requested files. Returns the exit status."""
     rule = Rule.of(options.require, options.margin)
+    if options.show is not None and (options.format_ != "table" or options.output == "-" or rule is not None):
+        raise UserError("--show prints one problem as text; leave --format, --output - and --require out")
     ks, metrics = parse_ks(options.k), parse_metrics(options.metrics)
     results, notes = gather(options.results, is_gate=rule is not None)
     for line in notes:
@@ -55,7 +57,10 @@ def compare_results(options: CompareOptions) -> int:
     if output is not None:
         write_file(output.path, as_text(comparison, "json").encode())
     try:
-        print_comparison(comparison, "json" if options.output == "-" else options.format_)
+        if options.show is None:
+            print_comparison(comparison, "json" if options.output == "-" else options.format_)
+        else:
+            print_code_changes(comparison, options.show)
     except BrokenPipeError:
         if rule is None:
             raise

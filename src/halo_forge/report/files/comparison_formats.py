@@ -12,12 +12,14 @@ from dataclasses import asdict
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard
+from halo_forge.comparison.causes import ComparedCauses, causes_of, fallen_problems
 from halo_forge.comparison.types import Comparison, EffortChange, Pair, Place, Row
 from halo_forge.report.content.comparison_text import sentence, verdict
 from halo_forge.report.content.gate_text import gate_sentence
 from halo_forge.report.content.numbers import NO_ESTIMATE
 from halo_forge.report.content.resource_text import amounts_by_key, pareto_fronts
 from halo_forge.report.escaping import for_csv
+from halo_forge.results.causes.counts import MAX_LISTED
 from halo_forge.results.result_file import COMPARISON
 from halo_forge.types import Estimate, JSONObject
 
@@ -34,7 +36,8 @@ def _document(compared: Comparison | Leaderboard, gate_baseline: str) -> JSONObj
         models = [_leaderboard_row(compared, model) for model in compared.models]
         details = {"benchmarks": {name: _document(part, gate_baseline) for name, part in compared.benchmarks.items()}}
     else:
-        models = [_row(row) for row in compared.rows]
+        causes = causes_of(compared)
+        models = [_row(row) | _causes(compared, causes, row.result.name) for row in compared.rows]
         details = _pairs_and_categories(compared)
         if compared.failed_by_all:
             details["failed_by_all"] = {task: list(tests) for task, tests in compared.failed_by_all.items()}
@@ -129,6 +132,16 @@ def _row(row: Row) -> JSONObject:
     }
 
 
+def _causes(comparison: Comparison, causes: ComparedCauses, name: str) -> JSONObject:
+    """A result's largest causes of failures, and what has changed since the baseline."""
+    largest, changes = causes.largest.get(name), causes.changes.get(name)
+    return {
+        "causes": None if largest is None else [cause.model_dump() for cause in largest[:MAX_LISTED]],
+        "changed_causes": None if changes is None else [asdict(change) for change in changes],
+        "fell_most": [asdict(change) for change in fallen_problems(comparison, name)],
+    }
+
+
 def _pair(pair: Pair, tested_pairs: int) -> JSONObject:
     return {
         "a": pair.a,
@@ -181,12 +194,16 @@ def to_records(compared: Comparison | Leaderboard) -> list[JSONObject]:
     else:
         rows = [dict(_comparison_columns(compared, row)) for row in compared.rows]
     trade_offs = compared.trade_offs
+    causes = causes_of(compared).largest if isinstance(compared, Comparison) else {}
     for columns, name in zip(rows, compared.models, strict=True):
         columns |= amounts_by_key(trade_offs, name)
         place = compared.ranking.get(name)
         columns |= {"rank": place and place.rank, "may_be_best": place and place.may_be_best}
         if isinstance(compared, Leaderboard):
             columns |= {"mean_low": place and place.mean.low, "mean_high": place and place.mean.high}
+        else:
+            largest = next(iter(causes.get(name, ())), None)
+            columns |= {"largest_cause": largest and largest.cause, "largest_cause_share": largest and largest.share}
     return rows
 
 

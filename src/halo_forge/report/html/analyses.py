@@ -40,7 +40,7 @@ from halo_forge.types import Outcome
 
 _MAX_TABLE_KS = 12  # maximum number of k values in the table of a curve
 _ORDER = (
-    *("outcomes", "tries", "episodes", "facts", "near-misses", "categories", "compiled", "curves"),
+    *("outcomes", "causes", "tries", "episodes", "facts", "near-misses", "categories", "compiled", "curves"),
     *("resources", "effort", "hardware"),
 )
 

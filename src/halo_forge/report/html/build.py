@@ -17,6 +17,7 @@ from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.content.agent_text import is_agent
+from halo_forge.report.content.cause_text import cause_content
 from halo_forge.report.content.caveat_text import CaveatLine, remark_line
 from halo_forge.report.content.cells import UNKNOWN, Cell, rate_cell
 from halo_forge.report.content.comparison_text import (
@@ -42,6 +43,7 @@ from halo_forge.report.content.resource_text import score_title
 from halo_forge.report.content.sections.rates import rate_section
 from halo_forge.report.html import charts
 from halo_forge.report.html.analyses import analyses, rates_of
+from halo_forge.report.html.causes import cause_cards
 from halo_forge.report.html.effort import trade_off_sections
 from halo_forge.report.html.parts import Section, Table, element
 from halo_forge.results.other_tools.trials import own_score
@@ -128,6 +130,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     has_verdict = has_several_results and comparison.gate is None  # a gate's sentences replace the verdict
     has_evidence = has_verdict and len(rows) == 2 and not comparison.unfinished
     missing_data = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
+    causes = cause_content(comparison, is_detailed=True)
     content = Content(
         title=title,
         headline=_headline(comparison) if has_verdict else _single_headline(comparison) or subject,
@@ -141,7 +144,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if has_several_results else gap for name, gap in missing_data), *cuts],
         models=names,
-        sections=list(_stage_sections(comparison)),
+        sections=[*_stage_sections(comparison), *(cause_cards(causes) if causes else ())],
         after_samples=analyses(comparison, evidences),
         settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
     )

@@ -172,16 +172,32 @@ def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
     if not known:
         return Markup("")
     frame = _Frame(0.0, len(scores), _axis_maximum(rate for _, _, rate in known))
-    # With many stages, only every second or third one gets a label.
-    label_stride = math.ceil(len(scores) / _MAX_STAGE_LABELS)
-    max_chars = _AXIS_CHARACTERS * label_stride // len(scores)
-    ticks = [(x, _shortened(name, max_chars)) for x, name, _ in known[::label_stride]]
-    body = _axes(frame, ticks, "stage", title)
+    body = _axes(frame, _stage_ticks([(x, name) for x, name, _ in known], len(scores)), "stage", title)
     path = points((frame.x(x), frame.y(rate.value or 0.0)) for x, _, rate in known)
     body.append(element("polyline", points=path, class_="curve r0"))
     for x, name, rate in known:
         body += _with_interval(frame.x(x), frame, rate, name, "r0")
     return _svg(f"{title} after each stage of training", body)
+
+
+def shares_chart(title: str, lines: Mapping[str, Mapping[str, float]]) -> Markup:
+    """A line for each name through its shares, which are by stage. All lines have the same stages."""
+    places = {stage: place + 0.5 for place, stage in enumerate(next(iter(lines.values())))}
+    frame = _Frame(0.0, len(places), _round_up(max(max(shares.values()) for shares in lines.values()), limit=1.0))
+    body = _axes(frame, _stage_ticks([(x, stage) for stage, x in places.items()], len(places)), "stage", title)
+    for number, (name, shares) in enumerate(lines.items()):
+        dots = {stage: (frame.x(places[stage]), frame.y(share)) for stage, share in shares.items()}
+        body.append(element("polyline", points=points(dots.values()), class_=f"curve {colour(number)}"))
+        for stage, (x, y) in dots.items():
+            label = element("title", f"{name}: {shares[stage]:.1%} in {stage}")
+            body.append(element("circle", label, cx=x, cy=y, r=3.2, class_=f"dot {colour(number)}"))
+    return _svg(f"{title} after each stage of training", body)
+
+
+def _stage_ticks(labels: Sequence[tuple[float, str]], stages: int) -> list[tuple[float, str]]:
+    """With many stages, only every second or third one gets a label."""
+    stride = math.ceil(stages / _MAX_STAGE_LABELS)
+    return [(x, _shortened(name, _AXIS_CHARACTERS * stride // stages)) for x, name in labels[::stride]]
 
 
 def _shortened(name: str, max_chars: int) -> str:

@@ -16,7 +16,7 @@ import json
 import zlib
 from bisect import insort
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import accumulate, chain
 from statistics import fmean
@@ -37,6 +37,7 @@ from halo_forge.report.content.transcript import changed_nothing, detail_of
 from halo_forge.report.html.episodes import episode_fields, outline_fields
 from halo_forge.report.html.markdown import with_trees
 from halo_forge.report.html.task_starts import task_starts
+from halo_forge.results.causes.counts import shown_for
 from halo_forge.results.reading.companion_files import ResultEvidence, StoredAnswer, with_stored_ids
 from halo_forge.results.reading.unjudged import Stage, UnjudgedEpisode
 from halo_forge.results.schema import Result
@@ -92,15 +93,23 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
     # Include problems that have no sample yet, because a served page adds their episodes when they start.
     # The order is reversed so that the first result's prompt wins.
     prompts = {name: problem.prompt for evidence in evidences[::-1] for name, problem in evidence.problems.items()}
+    causes = shown_for((name, one.cause) for name, columns in answers.items() for one in chain(*columns) if one.cause)
+    numbers = {shown: number for number, shown in enumerate(dict.fromkeys(causes.values()))}
+    cause_numbers = {cause: numbers[shown] for cause, shown in causes.items()}
     return {
         "models": [result.name for result in results],
         "order": list(map(comparison.models.index, table_order(comparison))),
+        "baseline": comparison.models.index(comparison.baseline),
+        "causes": list(numbers),
         "hasBenchmarks": isinstance(listed, Leaderboard),
         "letters": {letter: outcome.value for outcome, letter in _OUTCOME_LETTERS.items()},
         "words": OUTCOME_MEANINGS,
         "endings": ENDING_MEANINGS,
         "facts": FACT_LABELS,
-        "problems": [_index_entry(name, _stored_problem(name, evidences), results, answers[name]) for name in names],
+        "problems": [
+            _index_entry(name, _stored_problem(name, evidences), results, answers[name], cause_numbers)
+            for name in names
+        ],
         "tasks": task_starts(prompts),
         "unjudged": unjudged,
     }
@@ -141,7 +150,13 @@ def _by_problem(evidences: Sequence[ResultEvidence]) -> defaultdict[str, _Column
     return by_problem
 
 
-def _index_entry(name: str, problem: StoredProblem | None, results: Sequence[Result], columns: _Columns) -> JSONObject:
+def _index_entry(
+    name: str,
+    problem: StoredProblem | None,
+    results: Sequence[Result],
+    columns: _Columns,
+    cause_numbers: Mapping[str, int],
+) -> JSONObject:
     """One problem's entry in the page's index: each result's counts, and a letter for the outcome of each sample.
 
     Both describe the first try. ``later`` has the number of samples that passed in a later one.
@@ -152,12 +167,14 @@ def _index_entry(name: str, problem: StoredProblem | None, results: Sequence[Res
     indices = [[answer.sample.index for answer in column] for column in columns]
     skips_indices = any(column != list(range(len(column))) for column in indices)
     episodes = [[answer.outline and outline_fields(answer.outline) for answer in column] for column in columns]
+    causes = [[cause_numbers.get(answer.cause or "") for answer in column] for column in columns]
     later_passes = [0 if count is None else sum(retry.c for retry in count.tries.values()) for count in counts]
     return {
         **({"repaired": repaired} if any(repaired) else {}),
         **({"later": later_passes} if any(later_passes) else {}),
         **({"indices": indices} if skips_indices else {}),
         **({"episodes": episodes} if any(chain(*episodes)) else {}),
+        **({"causes": causes} if any(answer.cause for answer in chain(*columns)) else {}),
         "id": name,
         "category": category,
         "language": None if problem is None else problem.language,

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from halo_forge._util.truncate import excerpt, truncate
 from halo_forge.errors import pluralise
+from halo_forge.report.content.cause_text import raft_cause_content
 from halo_forge.report.content.cells import Cell, rate_cell
 from halo_forge.report.content.numbers import format_percent, format_points
 from halo_forge.report.content.raft_text import (
@@ -31,6 +32,7 @@ from halo_forge.report.content.ranking_summary import (
 )
 from halo_forge.report.html import charts
 from halo_forge.report.html.build import MAX_SETTING_CHARS, Content, flat_settings
+from halo_forge.report.html.causes import cause_cards
 from halo_forge.report.html.parts import Section, Table, text_lines
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, GAIN, REFERENCE_CYCLE, SHAM, UNLIKE, WORSE, RaftRun
 
@@ -102,6 +104,7 @@ def _sections(run: RaftRun) -> Iterator[Section]:
         note = f"Two of the samples that cycle {run.chosen_cycle} was trained on."
         yield Section("samples-kept", "Training examples", note=note, texts=texts)
     yield from _rates(run)
+    yield from cause_cards(raft_cause_content(run), has_samples=False)
     curves = {
         "Loss": {row.name: list(enumerate(row.training.losses, 1)) for row in run.trainings},
         "Gradient norm": {row.name: list(enumerate(row.training.grad_norms, 1)) for row in run.trainings},

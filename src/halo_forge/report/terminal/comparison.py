@@ -18,6 +18,7 @@ from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.errors import pluralise
+from halo_forge.report.content.cause_text import CauseContent, cause_content
 from halo_forge.report.content.caveat_text import CaveatLine, remark_line
 from halo_forge.report.content.cells import Cell, rate_cell
 from halo_forge.report.content.cells import Table as CellTable
@@ -45,7 +46,8 @@ from halo_forge.report.content.resource_text import (
     score_title,
     shown_trade_offs,
 )
-from halo_forge.report.terminal.result import number_table
+from halo_forge.report.content.sections.causes import stage_section
+from halo_forge.report.terminal.result import laid_out, number_table
 from halo_forge.report.terminal.review import review_lines
 from halo_forge.report.terminal.sentences import labelled, with_whole_commands
 
@@ -70,6 +72,7 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
         compared_lines(comparison, has_endings=True),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
         [] if pair is None else map(Text, per_problem_lines(pair, is_brief=not is_verbose())),
+        *cause_blocks(cause_content(comparison, is_detailed=is_verbose())),
         resource_lines(comparison, console),
         [_category_table(comparison)] if comparison.categories and shows_details else [],
         _warnings(comparison),
@@ -257,6 +260,13 @@ def _sentences(comparison: Comparison) -> Iterator[str]:
             yield rerun_sentence(pair)
     if len(baseline_pairs) > 1:
         yield f"All {len(comparison.pairs)} pairs, with the problems that differ: --format json, or --output FILE"
+
+
+def cause_blocks(causes: CauseContent | None) -> Iterator[Iterable[RenderableType]]:
+    """The tables of the causes of failures: over the stages, and those that have changed."""
+    if causes is not None:
+        yield laid_out(stage_section(causes.stages, causes.problems, is_detailed=is_verbose()))
+        yield laid_out(causes.changes)
 
 
 def _category_table(comparison: Comparison) -> Table:

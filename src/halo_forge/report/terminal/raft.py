@@ -9,6 +9,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from halo_forge._util.verbose import is_verbose
+from halo_forge.report.content.cause_text import raft_cause_content
 from halo_forge.report.content.cells import Table
 from halo_forge.report.content.raft_text import (
     all_differences,
@@ -21,7 +22,7 @@ from halo_forge.report.content.raft_text import (
     verdict_sentence,
     warning_lines,
 )
-from halo_forge.report.terminal.comparison import fitted_tables, paragraphs
+from halo_forge.report.terminal.comparison import cause_blocks, fitted_tables, paragraphs
 from halo_forge.results.raft_run import BETTER, WORSE, PairedDifference, read_run
 from halo_forge.types import JSONObject
 
@@ -44,6 +45,7 @@ def render(summary: JSONObject, console: Console) -> RenderableType:
         *([table] for table in tables),
         warnings,
         *(_pair_lines(pair, differences) for pair, differences in all_differences(run).items()),
+        *cause_blocks(raft_cause_content(run)),
         notes,
     )
 

@@ -60,14 +60,14 @@ def render(result: Result, *, has_own_ks: bool = False, shows_hardware: bool = F
     rates = Rates.stated_by(result, has_own_ks=has_own_ks)
     episodes = stored_outlines(result)
     sections = sections_of(result, rates, episodes, is_detailed=is_verbose(), shows_hardware=shows_hardware)
-    costs = [line for section in sections.costs for line in _laid_out(section)]
+    costs = [line for section in sections.costs for line in laid_out(section)]
     if result.run_record.sandbox.tier == "unsafe":
         costs.append(Text("NO SANDBOX was used: these programs ran with your own rights", "bold red"))
 
     for block in (
-        *map(_laid_out, (sections.rates, *sections.attempts)),
+        *map(laid_out, (sections.rates, *sections.attempts)),
         lines,
-        *map(_laid_out, sections.breakdowns),
+        *map(laid_out, sections.breakdowns),
         review_lines([result]),
         costs,
     ):
@@ -142,7 +142,8 @@ def _protocol(result: Result) -> Iterator[Text]:
         yield Text(f"protocol {protocol.name} ({protocol.harness}){but}")
 
 
-def _laid_out(section: ResultSection) -> Iterator[RenderableType]:
+def laid_out(section: ResultSection) -> Iterator[RenderableType]:
+    """A section's table, and its lines."""
     if section.table:
         yield _table(section)
     yield from (Text(line.text, "dim" if line.is_aside else "") for line in section.lines)

@@ -13,6 +13,7 @@ from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.html.task_starts import READ_CHARS
 from halo_forge.report.view.search import SearchTerm, searched_texts
+from halo_forge.results.causes.naming import cause_of
 from halo_forge.results.failure_facts import outline_of
 from halo_forge.results.other_tools.harbor import stored_at
 from halo_forge.results.reading.companion_files import (
@@ -132,7 +133,8 @@ class RunReader:
         sample, verdict = judged.sample, judged.verdict
         outline = outline_of(sample, verdict, self._problems.get(sample.problem_id))
         slim_verdict = Verdict(*sample.key, verdict.outcome, verdict.compiled, cpu_s=verdict.cpu_s)
-        try_.answers[sample.key] = StoredAnswer(_without_texts(sample), slim_verdict, outline=outline)
+        cause = cause_of(sample, verdict)
+        try_.answers[sample.key] = StoredAnswer(_without_texts(sample), slim_verdict, outline=outline, cause=cause)
 
     def _read_problems(self) -> None:
         self._problems = {}

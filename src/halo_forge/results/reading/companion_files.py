@@ -16,6 +16,7 @@ from pathlib import Path
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, StoreError, quote_path
 from halo_forge.problems.jsonl import StoredProblem
+from halo_forge.results.causes.naming import cause_of
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
 from halo_forge.results.other_tools.trials import ImportedResult
 from halo_forge.results.reading.unfinished import RunWatch
@@ -36,12 +37,13 @@ _MAX_ANSWER_CHARS = 64_000
 
 @dataclass(frozen=True, slots=True)
 class StoredAnswer:
-    """A stored sample with its verdict, its `later` tries in order, and the `outline` of its episode."""
+    """A stored sample with its verdict, its `later` tries in order, its episode's `outline` and why it failed."""
 
     sample: Sample
     verdict: Verdict
     later: tuple[StoredAnswer, ...] = ()
     outline: EpisodeOutline | None = None
+    cause: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,7 +210,7 @@ def _read_answers(
             outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
             language = getattr(problems.get(sample.problem_id), "language", None)
             shortened = replace(sample, text=shortened_answer(sample.text, sample.form, max_chars, language))
-            answer = StoredAnswer(shortened, judged.verdict, outline=outline)
+            answer = StoredAnswer(shortened, judged.verdict, outline=outline, cause=cause_of(sample, judged.verdict))
             if try_number > 1:  # append it to the first try, which was read earlier
                 answer = replace(answers[sample.key], later=(*answers[sample.key].later, answer))
             answers[sample.key] = answer

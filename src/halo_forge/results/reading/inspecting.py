@@ -112,6 +112,7 @@ class ProblemSamples:
     waiting: list[Sample]
     playing: dict[int, tuple[Step, ...]]
     counts_differ: bool = False
+    stored: StoredProblem | None = None
 
 
 class _NoSuchProblem(UserError):
@@ -181,7 +182,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     passes = [first.verdict.passed for first in first_tries if first.verdict.outcome is not Outcome.JUDGE_ERROR]
     count = counts.get(problem_id) if result.unfinished is None else None
     counts_differ = count is not None and (count.n, count.c) != (len(passes), sum(passes))
-    return ProblemSamples(problem_id, prompt, judged, waiting, playing, counts_differ)
+    return ProblemSamples(problem_id, prompt, judged, waiting, playing, counts_differ, problems.get(problem_id))
 
 
 def _waiting_tries(result: Result, files: RunFiles, judged: Iterable[tuple[int, JudgedSample]]) -> Iterator[Sample]:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from enum import Enum
 
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.problems.jsonl import StoredProblem
+from halo_forge.results.causes.counts import shown_for
 from halo_forge.results.reading.companion_files import StoredAnswer, evidence_of, with_stored_ids
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
@@ -35,10 +36,11 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
         advice = "For records, copy all files of the run, or run it again"
         raise ResultFileError(f"{quote_path(result.path)}: {gap} {advice}")
 
+    shown = shown_for((answer.sample.problem_id, answer.cause) for answer in evidence.answers if answer.cause)
     records = []
     for answer in evidence.answers:
         for number, try_ in enumerate((answer, *answer.later), start=1):
-            record = _record(try_, evidence.problems.get(answer.sample.problem_id))
+            record = _record(try_, evidence.problems.get(answer.sample.problem_id), shown)
             records.append(record | {"try": number} if later_tries else record)
 
     # A result that was read from the samples' file also counts the problems that the last command has left out.
@@ -59,7 +61,7 @@ def _sign_of_later_run(result: Result, answers: Sequence[StoredAnswer]) -> str |
     return "The samples do not belong to this result: their tokens or their later tries differ."
 
 
-def _record(answer: StoredAnswer, problem: StoredProblem | None) -> JSONObject:
+def _record(answer: StoredAnswer, problem: StoredProblem | None, shown: Mapping[str, str]) -> JSONObject:
     sample, verdict = answer.sample, answer.verdict
     values = {field.name: getattr(part, field.name) for part in (sample, verdict) for field in fields(part)}
     kept = {name: value for name, value in values.items() if name not in _OMITTED_FIELDS}
@@ -68,6 +70,7 @@ def _record(answer: StoredAnswer, problem: StoredProblem | None) -> JSONObject:
         "index": sample.index,
         "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed,
         "outcome": verdict.outcome.value,
+        "failure_cause": answer.cause and shown.get(answer.cause, answer.cause),
         **{name: getattr(problem, name, None) for name in ("language", "category", "difficulty")},
         **{name: value.value if isinstance(value, Enum) else value for name, value in kept.items()},
         **_episode_fields(sample.episode),

@@ -14,7 +14,7 @@ from pathlib import Path
 from halo_forge._util.privacy import without_home
 from halo_forge._util.readers.files import stem
 from halo_forge.errors import StoreError, UserError, quote_path
-from halo_forge.results.caveats.common_failure import first_reason
+from halo_forge.results.causes.error_line import first_reason
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instance_ids, official_folder
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import JudgedSample, RunFiles

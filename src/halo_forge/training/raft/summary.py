@@ -18,12 +18,14 @@ from typing import NamedTuple
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.build import paired
+from halo_forge.comparison.causes import compared_causes
 from halo_forge.comparison.checks import common_problems, setting_differences
 from halo_forge.comparison.feedback_gain import feedback_gains
 from halo_forge.comparison.types import Direction
 from halo_forge.legacy.results import upgraded_result
 from halo_forge.metrics import mean_pass_at_k, mean_rate
 from halo_forge.results import load_results
+from halo_forge.results.causes.counts import MAX_LISTED
 from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.session import decode_session
@@ -272,6 +274,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "sham": _cycle_record(paths.sham) if is_complete(paths.sham_result) and paths.sham.record.exists() else None,
         "base_dev": sampling_figures(paths.base_dev) if paths.base_dev.exists() else None,
         "test": _test_metrics(paths) if plan.test else None,
+        "causes": stage_causes(paths, plan.cycles),
         "greedy": None if greedy is None else _further_metrics(greedy),
         "greedy_skipped": why_not_greedy(plan, paths) if plan.test else None,
         "also": [_further_metrics(test) for test in other_tests(plan, paths)],
@@ -279,6 +282,30 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
         "seconds": session_seconds(paths),
         "plan": plan.identity(),
         "halo_forge": __version__,
+    }
+
+
+def stage_causes(paths: RunPaths, cycles: int) -> JSONObject:
+    """The largest causes of failures in each stage, and those that differ between the two models of the test.
+
+    The stages are those on the dev problems if these have more than the two of the test.
+    """
+
+    def stored(files: dict[str, Path]) -> dict[str, Result]:
+        return {
+            name: _read(file).model_copy(update={"path": str(file)}) for name, file in files.items() if file.exists()
+        }
+
+    tests = stored({BASELINE: paths.baseline, FINAL: paths.final})
+    of_cycles = {f"cycle {number}": cycle.dev for number, cycle in enumerate(paths.cycles(cycles), 1)}
+    dev = stored({BASELINE: paths.base_dev} | of_cycles)
+
+    of_tests, is_dev = compared_causes(tests, BASELINE, [FINAL]), len(dev) > len(tests)
+    stages = compared_causes(dev, BASELINE, ()) if is_dev else of_tests
+    return {
+        "problems": "dev" if is_dev else "test",
+        "stages": stages.over_stages(list(stages.largest), MAX_LISTED),
+        "changes": [asdict(change) for change in of_tests.changes.get(FINAL, ())],
     }
 
 

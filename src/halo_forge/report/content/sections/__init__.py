@@ -1,8 +1,8 @@
 """Builds the sections of one result, which the terminal and the HTML report only lay out.
 
-`rates`, `episodes` and `usage` have a function for each section. A row or a line that is added there appears in both
-formats, and so does a section that is listed in `sections_of`. A page of several results uses the same functions
-where they accept several.
+`rates`, `causes`, `episodes` and `usage` have a function for each section. A row or a line that is added there appears
+in both formats, and so does a section that is listed in `sections_of`. A page of several results uses the same
+functions where they accept several.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from halo_forge.report.content.sections.base import ResultSection
+from halo_forge.report.content.sections.causes import cause_section
 from halo_forge.report.content.sections.episodes import Episodes, endings_section, failure_section
 from halo_forge.report.content.sections.rates import (
     Rates,
@@ -47,7 +48,11 @@ def sections_of(
         endings_section([result], caveats_of(result)),
         failure_section({result.name: episodes}, is_detailed=is_detailed) if result.agent else None,
     )
-    breakdowns = (category_section(result, rates, is_detailed=is_detailed), outcome_section(result))
+    breakdowns = (
+        category_section(result, rates, is_detailed=is_detailed),
+        outcome_section(result),
+        cause_section(result, is_detailed=is_detailed),
+    )
     costs = (
         usage_section(result, is_detailed=is_detailed),
         hardware_section(result, is_detailed=is_detailed or shows_hardware),

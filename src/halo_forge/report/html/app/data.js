@@ -23,6 +23,7 @@ function samplesOf(entry) {
   return entry.outcomes.map((letters, model) => [...letters].map((letter, position) => ({
     letter,
     index: entry.indices?.[model][position] ?? position,
+    cause: index.causes[entry.causes?.[model][position]],
     isRepaired: entry.repaired?.[model].includes(position) ?? false,
     episode: entry.episodes?.[model][position] ?? null,
   })));

@@ -1,7 +1,7 @@
 // Filters the problems and samples that the list shows, and has the controls for that.
 
 const noFilter = () =>
-  ({ outcome: [], ending: [], fact: [], text: "", model: "", category: "", show: "", order: "", sort: "", page: "" });
+  ({ outcome: [], ending: [], fact: [], cause: "", text: "", model: "", category: "", show: "", order: "", sort: "", page: "" });
 let wanted = noFilter(); // its keys are those of a link
 let hits = null; // what the source found for `wanted.text`; null without a text
 
@@ -14,6 +14,8 @@ const chosenRates = (problem) => ratesOf(problem, chosenModels());
 const isSolved = (problem) => chosenRates(problem).some(Boolean);
 const differ = (values) => new Set(values).size > 1;
 const isComparison = index.models.length > 1;
+/** Whether the chosen result, or else any, passes a problem less often than the baseline. */
+const isWorse = (problem) => chosenRates(problem).some((rate) => rate < (rateOf(problem, index.baseline) ?? 0));
 const KINDS = new Map(Object.entries({
   "": ["all problems", () => true],
   solved: ["solved", isSolved],
@@ -22,6 +24,7 @@ const KINDS = new Map(Object.entries({
   repaired: ["repaired in a later try", (problem) => chosenModels().some((model) => problem.repaired?.[model].length)],
   ...(isComparison && {
     apart: ["results differ", (problem) => differ(ratesOf(problem))],
+    worse: ["worse than the baseline", isWorse],
     sides: ["solved by some results only", (problem) => differ(ratesOf(problem).map(Boolean))],
   }),
 }));
@@ -42,11 +45,12 @@ const CHIPS = {
   ending: (sample) => (sample.episode?.ending ? [sample.episode.ending] : []),
   fact: (sample) => sample.episode?.facts ?? [],
 };
-const SELECTS = ["model", "category", "show", "order"];
+const SELECTS = ["model", "category", "cause", "show", "order"];
 
-/** Whether one sample matches the current filters, apart from the row of chips that is `ignored`. */
+/** Whether one sample matches the current filters, apart from the filter that is `ignored`. */
 function matches(problem, model, sample, ignored) {
   if (!isChosen(model)) return false;
+  if (wanted.cause && ignored !== "cause" && sample.cause !== wanted.cause) return false;
   for (const key in CHIPS) {
     if (key !== ignored && wanted[key].length && !CHIPS[key](sample).some((value) => wanted[key].includes(value))) return false;
   }
@@ -68,7 +72,7 @@ function eligibleProblems() {
 
 /** The problems that are shown, in order. */
 function chosenProblems() {
-  const needsSample = Object.keys(CHIPS).some((key) => wanted[key].length);
+  const needsSample = Boolean(wanted.cause) || Object.keys(CHIPS).some((key) => wanted[key].length);
   const chosen = eligibleProblems().filter((problem) => {
     const matchesWhole = !needsSample && (hits === null || hits.get(problem.id) === true);
     return matchesWhole || matchesOf(problem).length > 0;
@@ -117,9 +121,17 @@ function showControls() {
   const hasRepairs = problems.some((problem) => problem.repaired);
   showSelect("model", isComparison, [["", "any result"], ...named(rankedModels().map((model) => index.models[model]))]);
   showSelect("category", categories.length > 1, [["", "all"], ...named(categories)]);
+  showSelect("cause", index.causes.length > 1, [["", "any"], ...causeChoices(samples)]);
   showSelect("show", true, titles(KINDS).filter(([key]) => key !== "repaired" || hasRepairs));
   showSelect("order", !hasEpisodes || isComparison, titles(ORDERS));
   byId("filters").hidden = problems.length === 0;
+}
+
+/** The causes of all samples with their numbers, the most frequent first. */
+function causeChoices(samples) {
+  const counts = new Map(index.causes.map((cause) => [cause, 0]));
+  for (const { cause } of samples) if (cause) counts.set(cause, counts.get(cause) + 1);
+  return [...counts].sort((a, b) => b[1] - a[1]).map(([cause, count]) => [cause, `${cause} (${grouped(count)})`]);
 }
 
 /** `choices` has a value, a title and a meaning for each chip. Only those that occur in `samples` or are chosen are
@@ -144,7 +156,8 @@ function showChips(key, samples, choices) {
 
 function showSelect(key, isUseful, choices) {
   const select = byId(`${key}-filter`);
-  const isSame = choices.length === select.length && choices.every(([value], at) => select[at].value === value);
+  const isSame = choices.length === select.length &&
+    choices.every(([value, title], at) => select[at].value === value && select[at].textContent === title);
   if (!isSame) select.replaceChildren(...choices.map(([value, title]) => make("option", { value }, title)));
   if (select.value !== wanted[key]) select.value = wanted[key];
   select.parentElement.hidden = !isUseful && !wanted[key];

@@ -1,7 +1,9 @@
 // The list of problems on paper: the rows of all its pages, and words for what the screen shows by controls and colours.
 
 const MOST_PRINTED_ROWS = 2000; // about 80 sheets
-const FILTER_TITLES = { text: "text", model: "result", category: "category", outcome: "outcome", ending: "ending", fact: "facts" };
+const FILTER_TITLES = {
+  text: "text", model: "result", category: "category", cause: "cause", outcome: "outcome", ending: "ending", fact: "facts",
+};
 
 /** A table repeats its head on each sheet, so the columns of several results keep their names. */
 function printedList() {
