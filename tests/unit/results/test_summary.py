@@ -232,7 +232,7 @@ def test_metrics_on_request() -> None:
     }  # fmt: skip
     assert result["intervals"]["metrics"]["pass^3"] is None
     assert result["problems"]["b"] == {
-        "n": 2, "c": 1, "hash": problem("b").hash, "compiled": 2, "category": None,
+        "n": 2, "c": 1, "hash": problem("b").hash, "compiled": 2, "category": None, "causes": {"wrong value": 1},
     }  # fmt: skip
 
 
