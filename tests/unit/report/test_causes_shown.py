@@ -70,6 +70,12 @@ def test_show_folds_equal_code_and_prints_the_difference(tmp_path: Path) -> None
     ]
 
 
+def test_a_cause_that_a_table_names_gets_no_hint_too(tmp_path: Path) -> None:
+    before, after = (run_with_errors(tmp_path / f"{name}.json", name, [[name]] * 10) for name in ("int", "int32"))
+    assert "failed for one reason" in page_of(compared(after))
+    assert "failed for one reason" not in page_of(compared(before, after))
+
+
 def test_the_stages_of_a_training_get_a_line_for_each_cause(tmp_path: Path) -> None:
     page = page_of(compared(*two_weeks(tmp_path, ("checkpoint-1", "checkpoint-2"))))
     assert "was not declared: 0.0% in checkpoint-1" in page
@@ -88,5 +94,5 @@ def test_raft_draws_its_cycles_on_the_dev_problems_and_tests_the_final_model(tmp
     console = Console(file=(output := io.StringIO()), width=120)
     console.print(raft_terminal.render(summary, console))
     assert "(dev) baseline cycle 1 cycle 2 'int32' was not declared 0% 50% 75%" in words(output.getvalue())
-    assert "in final share 'int32' was not declared new 0% → 14%" in words(output.getvalue())
+    assert "changed in final change share 'int32' was not declared new 0% → 14%" in words(output.getvalue())
     assert b"was not declared: 75.0% in cycle 2" in raft_to_html(read_run(summary))

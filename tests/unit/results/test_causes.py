@@ -74,7 +74,7 @@ def cause(outcome: Outcome, detail: str, text: str = "code", finish: FinishReaso
             "Error: Call to undefined function 'foo'",
         ),
         (RUNTIME, "exit status 127\nmain.sh: line 1: jq: command not found", "'jq': command not found"),
-        (RUNTIME, "exit status 3", "exit status 3"),
+        (RUNTIME, "case 1 of 2: exit status 3", "exit status 3"),
         (RUNTIME, "NameError: name 're' is not defined", "NameError: name 're' is not defined"),
         (RUNTIME, "TypeError: 'int' object is not iterable", "TypeError: 'int' object is not iterable"),
         (RUNTIME, "KeyError: 'apple'", "KeyError"),

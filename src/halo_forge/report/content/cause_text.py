@@ -14,6 +14,7 @@ from halo_forge.results.causes.counts import MAX_LISTED
 from halo_forge.results.causes.naming import WRONG_VALUE
 from halo_forge.results.raft_run import FINAL, RaftRun
 from halo_forge.results.stages import stage_numbers
+from halo_forge.types import Caveat
 
 _MAX_FALLEN = 3
 
@@ -41,6 +42,15 @@ def cause_content(comparison: Comparison, *, is_detailed: bool) -> CauseContent 
     return CauseContent(section, _informative(causes.over_stages(stages, MAX_BRIEF)))
 
 
+def needless_hints(compared: Comparison, content: CauseContent | None) -> set[Caveat]:
+    """The hints that nearly all samples have one cause, if a table shows that cause beside the other results."""
+    if content is None:
+        return set()
+    shown = {*content.stages, *(next(iter(row.values())).value for row in content.changes.table)}
+    rows = (row for row in compared.rows if row.result.common_failure and row.result.common_failure.reason in shown)
+    return {caveat for row in rows for caveat in row.caveats if caveat.kind == "common_failure"}
+
+
 def raft_cause_content(run: RaftRun) -> CauseContent:
     """The causes in a run of RAFT."""
     stages = _informative(dict(list(run.causes.stages.items())[:MAX_BRIEF]))
@@ -53,9 +63,9 @@ def _informative(stages: Mapping[str, Mapping[str, float]]) -> Mapping[str, Mapp
 
 
 def _fallen_line(comparison: Comparison, name: str) -> Iterator[Line]:
-    """The problems that have fallen most, unless the comparison of two lists all of them as no longer solved."""
+    """The problems that have fallen most, unless all fell alike, or are listed as no longer solved."""
     fallen = fallen_problems(comparison, name)
-    if any(change.a_passed or len(comparison.rows) > 2 for change in fallen):
+    if any(change.a_passed or (change.b_samples > 1 and len(comparison.rows) > 2) for change in fallen):
         listed = ", ".join(
             f"{change.problem} {change.b_passed}/{change.b_samples} → {change.a_passed}/{change.a_samples}"
             for change in fallen[:_MAX_FALLEN]

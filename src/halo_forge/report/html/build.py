@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from operator import itemgetter
 from typing import Any
@@ -17,7 +17,7 @@ from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.content.agent_text import is_agent
-from halo_forge.report.content.cause_text import cause_content
+from halo_forge.report.content.cause_text import cause_content, needless_hints
 from halo_forge.report.content.caveat_text import CaveatLine, remark_line
 from halo_forge.report.content.cells import UNKNOWN, Cell, rate_cell
 from halo_forge.report.content.comparison_text import (
@@ -139,7 +139,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         evidence=_evidence(*against_baseline(comparison)[0]) if has_evidence else "",
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
-        caveats=list(page_caveats(comparison, results)),
+        caveats=list(page_caveats(comparison, results, needless_hints(comparison, causes))),
         running=list(progress_of_running(results)),
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if has_several_results else gap for name, gap in missing_data), *cuts],
@@ -259,7 +259,9 @@ def _details(comparison: Comparison) -> Iterator[str]:
         yield rerun_sentence(pairs[0])
 
 
-def page_caveats(compared: Comparison | Leaderboard, results: Mapping[str, Result]) -> Iterator[CaveatLine]:
+def page_caveats(
+    compared: Comparison | Leaderboard, results: Mapping[str, Result], needless: Iterable[Caveat] = ()
+) -> Iterator[CaveatLine]:
     """The warnings of a page, without those that it shows elsewhere. `results` has them by the names to show."""
     if compared.forced:
         yield CaveatLine(Severity.FAULT, "FORCED: these results are not comparable.")
@@ -267,7 +269,7 @@ def page_caveats(compared: Comparison | Leaderboard, results: Mapping[str, Resul
 
     running = set(map(_running_caveat, results.values()))  # `progress_of_running` shows these
     # The page of one benchmark has a table of endings.
-    yield from compared_lines(compared, has_endings=isinstance(compared, Comparison), without=running)
+    yield from compared_lines(compared, has_endings=isinstance(compared, Comparison), without={*running, *needless})
 
     # Without a sandbox, the programs could have changed their tests, or anything else.
     if unsafe := ", ".join(name for name, result in results.items() if result.run_record.sandbox.tier == "unsafe"):

@@ -48,7 +48,8 @@ def _title(program: Program) -> Text:
     numbers = ", ".join(str(judged.sample.index) for judged in program.samples)
     name = f"{count} samples" if count > _MAX_NUMBERS else f"{'samples' if count > 1 else 'sample'} {numbers}"
     cause, outcome = cause_of(first.sample, first.verdict), first.verdict.outcome
-    why = "" if cause is None or is_only_outcome(cause) else f", {cause}"
+    says_more = cause is not None and (not is_only_outcome(cause) or first.sample.finish_reason.is_cut)
+    why = f", {cause}" if says_more else ""
     return Text.assemble((f"{name}: ", "bold"), (outcome.value, OUTCOME_STYLES[outcome]), why)
 
 

@@ -18,7 +18,7 @@ from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.errors import pluralise
-from halo_forge.report.content.cause_text import CauseContent, cause_content
+from halo_forge.report.content.cause_text import CauseContent, cause_content, needless_hints
 from halo_forge.report.content.caveat_text import CaveatLine, remark_line
 from halo_forge.report.content.cells import Cell, rate_cell
 from halo_forge.report.content.cells import Table as CellTable
@@ -65,14 +65,15 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     shows_details = is_verbose() or len(comparison.rows) <= 2
     has_pair = shows_differences(comparison) and (shows_details or comparison.gate is not None)
     pair = _pair_to_detail(comparison) if has_pair else None
+    causes = cause_content(comparison, is_detailed=is_verbose())
     return paragraphs(
         gate_texts(comparison) or _heading(comparison),
         _ranking_tables(comparison, console) or _full_table(comparison, console),
         fitted_tables(endings_table(comparison), console),
-        compared_lines(comparison, has_endings=True),
+        compared_lines(comparison, has_endings=True, without=needless_hints(comparison, causes)),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
         [] if pair is None else map(Text, per_problem_lines(pair, is_brief=not is_verbose())),
-        *cause_blocks(cause_content(comparison, is_detailed=is_verbose())),
+        *cause_blocks(causes),
         resource_lines(comparison, console),
         [_category_table(comparison)] if comparison.categories and shows_details else [],
         _warnings(comparison),

@@ -33,12 +33,13 @@ _BY_FINISH_REASON = {  # for an answer without code
     FinishReason.CONTEXT: "the prompt does not fit the model",
     FinishReason.REFUSED: "the server refused to answer",
 }
-_ONLY_OUTCOMES = frozenset((*_BY_OUTCOME.values(), NO_CHANGE))
+_ONLY_OUTCOMES = frozenset((*_BY_OUTCOME.values(), *_BY_FINISH_REASON.values(), NO_CHANGE))
 _MAX_CHARS = 120
 _CACHE_SIZE = 4096
 
 _SYNTAX_ERROR = re.compile(r"(?i)syntax|indent|expected|unclosed|unterminated|terminating|end of (?:file|input)")
 _HEADER_NOTE = re.compile(r"note: (?:.*#include|include) ['‘]?(<[\w./]+>)")  # of GCC and clang
+_ENDING = re.compile(r"exit status \d+|ended by SIG\w+")
 _JAVA_SYMBOL = re.compile(r"^ +symbol: +(\w+) (\w+)", re.MULTILINE)
 
 _PLACE = re.compile(
@@ -120,7 +121,7 @@ def cause_of(sample: Sample, verdict: Verdict) -> str | None:
 
 
 def is_only_outcome(cause: str) -> bool:
-    """Whether a cause says no more than the sample's outcome."""
+    """Whether a cause says no more than the sample's outcome and finish reason."""
     return cause in _ONLY_OUTCOMES
 
 
@@ -145,8 +146,7 @@ def _may_end_in_code(sample: Sample) -> bool:
 def _stated_cause(detail: str) -> str:
     """The cause in a toolchain's output; empty if it states none."""
     if not (line := first_reason(detail)):
-        heading = detail.partition("\n")[0]
-        return heading if heading.startswith(("exit status", "ended by")) else ""
+        return ending[0] if (ending := _ENDING.search(detail)) else ""
 
     cause = _normalised(_PLACE.sub("", line))
     notes = detail.partition(line)[2].partition("error:")[0]  # up to the next error

@@ -71,7 +71,8 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict, cause: str) -> 
         yield NO_CHANGE, "read some episodes in the HTML report; without an agent program, try another --agent-format"
     if outcome is Outcome.NO_CODE and verdict.detail.startswith(NO_CHANGE):
         yield NO_CHANGE, "see in a few samples which files their patches change, if any"
-    if outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_code_cut(problem, sample, verdict):
+    may_be_cut = outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_only_outcome(cause)
+    if may_be_cut and is_code_cut(problem, sample, verdict):
         more_tokens = _more("max_tokens", problem.sampling.max_tokens)
         yield "the answer was cut at the token limit, and is no whole program", f"unless it loops, {more_tokens}"
     if not sample.text.strip():

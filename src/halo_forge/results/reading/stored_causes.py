@@ -17,7 +17,7 @@ from halo_forge.store import read_samples_file
 def counts_with_causes(result: Result) -> Counts | None:
     """The counts of a result's first tries by problem; ``None`` unless every failed sample has a cause."""
     result = first_try(result)
-    counts = result.problems or {}
+    counts: Counts = result.problems or {}
     if not _has_all_causes(counts):
         counts = _with_stored_causes(result)
     return counts if counts and _has_all_causes(counts) else None

@@ -18,7 +18,7 @@ _NEARLY_GONE = 0.1  # of the share before
 
 
 def cause_section(result: Result, *, is_detailed: bool) -> ResultSection | None:
-    """The largest causes of a result, unless they say no more than its outcomes."""
+    """The largest causes of a result, unless they say no more than its outcomes and its caveats."""
     causes = largest_causes(counts_with_causes(result) or {})
     if all(is_only_outcome(cause.cause) for cause in causes):
         return None
@@ -48,8 +48,11 @@ def change_section(
         trend = Cell(_trend(change), tone="worse" if change.after > change.before else "better")
         table.append(
             {
-                "changed cause": _cause(change.cause, change.problems, change.example),
-                **({"in": Cell(name), "change": trend} if len(changes) > 1 else {f"in {name}": trend}),
+                "changed cause" if len(changes) > 1 else f"changed in {name}": _cause(
+                    change.cause, change.problems, change.example
+                ),
+                **({"in": Cell(name)} if len(changes) > 1 else {}),
+                "change": trend,
                 "share": Cell(f"{_share(change.before).value} → {_share(change.after).value}"),
             }
         )
