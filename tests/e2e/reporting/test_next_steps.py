@@ -32,7 +32,8 @@ def test_every_hint_does_what_it_says(halo: CommandLine) -> None:
     halo.write("answers.jsonl", *({**one, "finish_reason": "length"} for one in answers))
     first = halo(*RUN, "-n4", "--stop", "it's", "--max-tokens=7", "--fresh", "--output", "my run.json", "--verbose")
     assert first.status == 0, first.err
-    assert first.out.count("token limit") == 1
+    assert first.out.count("reached the token limit") == 1
+    assert "samples: 12 cut at the token limit" in first.out  # also those whose code was whole
     there = (halo.directory / "my run.samples.jsonl").read_bytes()
     commands = hints(first)
     assert list(commands) == ["finish the answers that were cut", "look at every sample", "add samples for pass@10"]

@@ -376,10 +376,9 @@ def test_a_patch_that_imports_what_its_instance_lacks_misses_no_package() -> Non
     assert "missing_package" not in [caveat.kind for caveat in found.caveats]
 
 
-def test_mixed_revisions_get_advice_for_a_command_without_rejudge() -> None:
+def test_mixed_revisions_get_advice_that_also_suits_a_training() -> None:
     (caveat,) = result([judged(PROBLEMS[0], 0), replace(judged(PROBLEMS[0], 1), judge_revision=1)]).caveats
-    assert "--rejudge" in caveat.advice
-    assert "benchmark score" in caveat.advice
+    assert caveat.advice == "repeat the command that judged them, or give the samples to benchmark score"
 
 
 def test_mcs_is_not_blamed_for_an_answer_without_code() -> None:
