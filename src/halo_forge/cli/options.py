@@ -6,7 +6,7 @@ only the command line has. A command inherits whole groups (see `typer_adapter`)
 
 import os
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated, Any, ClassVar
 
 from typer import Argument, Option
 
@@ -96,12 +96,12 @@ class AgentOptions(Options, Agent):
 
 class JudgingOptions(Options, Judging):
     HEADING = "Judging"
-    FIRST = ("verifier", "time_limit", "memory_limit")
+    FIRST: ClassVar[tuple[str, ...]] = ("verifier", "time_limit", "memory_limit")
 
 
 class OutputOptions(Options, Output, StoredAnswers):
     HEADING = "Output"
-    FIRST = ("output",)
+    FIRST: ClassVar[tuple[str, ...]] = ("output",)
 
     as_json: AsJson = False
     verbose: Verbose = False

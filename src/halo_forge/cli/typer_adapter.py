@@ -73,8 +73,8 @@ class Options:
             cls.COMMON = _own_options(cls)
 
     def __init__(self, **values: Any) -> None:
-        defaults = {one.name: one.default for one in fields(self) if one.default is not MISSING}
-        vars(self).update(defaults | values)
+        known = fields(self)  # type: ignore[arg-type]  # every subclass is a dataclass
+        vars(self).update({one.name: one.default for one in known if one.default is not MISSING}, **values)
 
 
 def _own_options(options: type[Options]) -> tuple[str, ...]:
@@ -83,30 +83,27 @@ def _own_options(options: type[Options]) -> tuple[str, ...]:
 
 def _as_option(name: str, setting: Setting) -> tuple[Any, Any]:
     """The annotation and the default of a setting's option. The spec validates its value, and fills in a ``None``."""
-    kind, is_path = _typed_as(setting), setting.role.is_output or setting.role.is_input
-    flag = option_of(name)
-    if kind is bool and setting.default is not False:
-        flag += f"/{option_of(f'no_{name}')}"
+    kind, role, default = _typed_as(setting), setting.role, setting.default
+    is_two_way = kind is bool and default is not False
+    flag = f"{option_of(name)}/{option_of(f'no_{name}')}" if is_two_way else option_of(name)
 
-    keeps_default = isinstance(setting.default, bool | str) and setting.shown is None and not setting.role.is_output
-    shown = setting.shown
-    if shown is None and not keeps_default and isinstance(setting.default, int | float | str):
-        shown = setting.default
-
-    metavar, completes = _OF_ROLE.get(setting.role, (setting.metavar, setting.completes))
+    # Typer fills in only switches and words, so that a spec can tell whether a number or a folder was given.
+    is_filled_in = isinstance(default, bool | str) and setting.shown is None and not role.is_output
+    shown = default if setting.shown is None else setting.shown
+    metavar, completes = _OF_ROLE.get(role, (setting.metavar, setting.completes))
     option = with_role(
         typer.Option,
         *setting.flags or [flag],
-        role=setting.role,
+        role=role,
         help=setting.help,
         metavar=metavar,
-        show_default=True if shown is None else str(shown),
-        parser=expand_user_path if is_path and setting.role is not Role.SERVERS else None,
+        show_default=is_filled_in or (isinstance(shown, int | float | str) and str(shown)),
+        parser=expand_user_path if role.is_output or (role.is_input and role is not Role.SERVERS) else None,
         autocompletion=completes and getattr(completion, completes),
     )
-    if setting.default is REQUIRED:
+    if default is REQUIRED:
         return Annotated[kind, option], field()  # `field()` drops an inherited default
-    return (Annotated[kind, option], setting.default) if keeps_default else (Annotated[kind | None, option], None)
+    return (Annotated[kind, option], default) if is_filled_in else (Annotated[kind | None, option], None)
 
 
 def _typed_as(setting: Setting) -> Any:

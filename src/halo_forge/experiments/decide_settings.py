@@ -15,7 +15,7 @@ from halo_forge.settings.output import PRICE_SETTINGS
 from halo_forge.settings.sampling import Sampling
 
 
-class DecideSettings(RunSettings, Hypothesis, OfEachModel, frozen=True):  # type: ignore[misc]
+class DecideSettings(OfEachModel, RunSettings, Hypothesis, frozen=True):
     """The settings of ``benchmark decide``: those of both runs, and the hypothesis. ``output`` is a folder."""
 
     @model_validator(mode="after")

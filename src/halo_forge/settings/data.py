@@ -1,4 +1,4 @@
-"""The settings of ``data from-repo`` and ``data export``, besides those that they share with a run."""
+"""The settings of ``data from-repo``, ``data export`` and ``models export``, besides those of a run."""
 
 from collections.abc import Sequence
 from typing import Literal
@@ -72,3 +72,21 @@ class Export:
     allow_test_problems: bool = setting("Allow benchmark problems, although that contaminates the test.", default=False)
     allow_in_process: bool = setting("Allow problems whose tests run in the answer's process.", default=False)
     overwrite: bool = setting("Replace the file if it exists.", default=False)
+
+
+@group
+class ModelExport:
+    quantization: str | None = setting(
+        "A type from llama-quantize.", flags=("--quantization", "-q"), metavar="TYPE", shown="Q4_K_M"
+    )
+    output: PathName | None = setting(
+        "The output folder.", flags=("--output", "-o"), metavar="DIR", role=Role.OUTPUT_FOLDER, shown="models/NAME-TYPE"
+    )
+    gguf: PathName | None = setting(
+        "Check this existing GGUF file instead of converting.", metavar="FILE", role=Role.FILE
+    )
+    imatrix: PathName | None = setting("An importance matrix from llama-imatrix.", metavar="FILE", role=Role.FILE)
+    llama_cpp: PathName | None = setting(
+        "A clone or a release of llama.cpp.", metavar="DIR", role=Role.PATH, shown="on the PATH"
+    )
+    fresh: bool = setting("Start over. The folder is renamed, not deleted.", default=False)

@@ -132,7 +132,7 @@ setting = _typed_as_any(Setting)  # a type checker then accepts it as the defaul
 
 
 @dataclass_transform(frozen_default=True, kw_only_default=True)
-def group[Class: type](cls: Class) -> Class:
+def group[Group](cls: type[Group]) -> type[Group]:
     """Make a class of settings a dataclass that specs and commands can inherit. It has no instances of its own."""
     annotations = inspect.get_annotations(cls, eval_str=True)
     own = {name: replace(vars(cls)[name], annotation=annotation) for name, annotation in annotations.items()}

@@ -137,7 +137,7 @@ class SftSpec(SftSettings, frozen=True):
     data: PathName
 
 
-class RaftSettings(LoraSettings, RunSettings, HeldOutSampling, Cycles, frozen=True):
+class RaftSettings(HeldOutSampling, LoraSettings, RunSettings, Cycles, frozen=True):
     """The settings of ``raft train``. ``samples`` and ``temperature`` are those of the dev and test problems."""
 
     top_p: float = 0.95  # stored plans include it even if the user did not set it

@@ -15,10 +15,10 @@ from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOpt
 from halo_forge.cli.container.image import find_image
 from halo_forge.cli.container.launcher import host_for, run_options
 from halo_forge.cli.container.sharing import Shared, shared_by
-from halo_forge.cli.options import expand_home
 from halo_forge.errors import StoreError, UserError
 from halo_forge.host import Host
 from halo_forge.settings.roles import Role, roles_of
+from halo_forge.settings.values import expand_user_path
 from halo_forge.store import heartbeat
 from halo_forge.store.files import lock, unlock
 
@@ -54,8 +54,8 @@ def test_every_option_with_text_declares_how_it_enters_the_container() -> None:
         roles = roles_of(options)
         for name, hint in get_type_hints(options, include_extras=True).items():
             if hasattr(hint, "__metadata__") and hint.__origin__ in (str, str | None, list[str], list[str] | None):
-                assert name in roles, f"declare {name} with text_option or path_option"
-                assert roles[name] is not Role.TEXT or hint.__metadata__[0].parser is not expand_home
+                assert name in roles, f"declare the role of {name}"
+                assert roles[name] is not Role.TEXT or hint.__metadata__[0].parser is not expand_user_path
 
 
 def test_a_linked_folder_of_results_is_mounted() -> None:

@@ -21,14 +21,16 @@ from halo_forge.cli.options import (
     OutputOptions,
     ProblemOptions,
     SamplingOptions,
-    Style,
 )
 from halo_forge.cli.other_names import with_our_names
-from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
+from halo_forge.data.from_repo.spec import FromRepoSettings
 from halo_forge.errors import UserError
-from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
+from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.runs.spec import RunSettings, SampleFileSettings
-from halo_forge.settings.enums import NOT_FOR_RAFT
+from halo_forge.sandbox.base import Tier
+from halo_forge.settings.declaring import Mode, declared, not_for
+from halo_forge.settings.sampling import Sampling
+from halo_forge.settings.values import SANDBOX_NAMES, PathName
 from halo_forge.training.exporting.spec import ExportSettings
 from halo_forge.training.spec import FullSettings, RaftSettings, SftSettings
 from halo_forge.types import PromptStyle
@@ -66,11 +68,10 @@ def help_of(command: str) -> str:
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_a_command_has_all_options_of_its_groups_or_says_why_not(command: str) -> None:
+def test_a_command_has_all_options_of_its_groups_that_are_for_its_mode(command: str) -> None:
     options, groups = COMMANDS[command]
     of_groups = {field.name for group in groups for field in fields(group)} - {"context"}
-    assert of_groups - parameters(command) == set(options.LEFT_OUT)
-    assert all(len(reason.split()) >= 3 for reason in options.LEFT_OUT.values())
+    assert of_groups - parameters(command) == set(not_for(options.MODE, *groups))
 
 
 @pytest.mark.parametrize(
@@ -78,11 +79,11 @@ def test_a_command_has_all_options_of_its_groups_or_says_why_not(command: str) -
     [
         ("benchmark run", RunSettings, ()),
         ("benchmark score", SampleFileSettings, ()),
-        ("benchmark decide", DecideSettings, NOT_FOR_DECIDE),
-        ("benchmark full", FullSettings, NOT_FOR_RAFT),
-        ("raft train", RaftSettings, NOT_FOR_RAFT),
+        ("benchmark decide", DecideSettings, not_for(Mode.DECIDE, RunSettings)),
+        ("benchmark full", FullSettings, not_for(Mode.TRAINING, RunSettings)),
+        ("raft train", RaftSettings, not_for(Mode.TRAINING, RunSettings)),
         ("sft train", SftSettings, ()),
-        ("data from-repo", FromRepoSettings, NOT_FOR_FROM_REPO),
+        ("data from-repo", FromRepoSettings, not_for(Mode.FROM_REPO, RunSettings)),
         ("data export", ExportSettings, ("prompts",)),
     ],
 )
@@ -112,8 +113,25 @@ def test_the_short_help_has_only_the_common_options_and_all_that_are_required(co
     assert text.count("[required]") == help_of(command).count("[required]")
 
 
+@pytest.mark.parametrize("name", ["keep", "keep_merged", "references", "control"])
+def test_the_choices_of_a_training_are_those_of_their_enums(name: str) -> None:
+    members, choices, *_ = get_args(declared(FullSettings)[name].annotation)
+    assert get_args(choices) == tuple(members)
+
+
+def test_the_names_of_the_sandboxes_are_tiers() -> None:
+    assert [Tier(name) for name in SANDBOX_NAMES if name != "auto"] == [Tier.STRICT, Tier.CONFINED]
+
+
+def test_a_setting_that_is_a_path_says_so_with_its_role() -> None:
+    """Otherwise a suite would not find the file beside its own, and the container would not get it."""
+    for name, setting in declared(FullSettings, SftSettings, ExportSettings, FromRepoSettings).items():
+        if setting.annotation in (PathName, PathName | None):
+            assert setting.role.is_input or setting.role.is_output, name
+
+
 def test_the_prompt_styles_of_the_option_are_those_of_the_enum() -> None:
-    choices, _ = get_args(Style)
+    _, choices = get_args(declared(Sampling)["prompt_style"].annotation)
     assert get_args(choices) == tuple(PromptStyle)
 
 
@@ -125,7 +143,7 @@ def test_the_help_of_one_command_imports_neither_the_library_nor_other_commands(
     command = [sys.executable, "-c", program, "benchmark", "run", "--help"]
     modules = subprocess.run(command, capture_output=True, text=True, check=True).stderr.split()
     packages = {name.split(".")[1] for name in modules if name.startswith("halo_forge.")}
-    assert packages == {"cli", "errors", "host", "models", "version"}
+    assert packages == {"cli", "errors", "host", "models", "settings", "version"}
     tables = {name.removeprefix("halo_forge.models.") for name in modules if name.startswith("halo_forge.models.")}
     assert tables == {"controls", "remote", "remote.services"}  # the help lists the controls and the services
     of_commands = [name for name in modules if name.startswith(("halo_forge.cli.commands.", "halo_forge.cli.handlers"))]

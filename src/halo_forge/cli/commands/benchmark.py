@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import field
 from typing import Annotated, Literal
 
 import typer
@@ -19,6 +18,10 @@ from halo_forge.settings.roles import Role
 from halo_forge.settings.sampling import Sampling
 
 OutputFormat = Literal["table", "json", "csv", "markdown", "latex"]
+_SEVERAL_MODELS = "A model, as in benchmark run; repeatable. * matches those of Ollama or LM Studio."
+_SEVERAL_SETS = "A set of problems, or a file; repeatable."
+_TWO_MODELS = "Give it twice, the baseline first. One may be the result of an earlier run."
+_WHERE_NOW = "Where the problems are now."
 
 # The suggested first command. It shows results within a minute on two CPUs.
 FIRST_RUN = """\
@@ -109,15 +112,8 @@ class SuiteOptions(AllGroups):
             role=Role.TOML, metavar="FILE", help="A suite in TOML, in place of the options of its runs."
         ),
     ] = None
-    model: Annotated[
-        list[str] | None,
-        options.model_option(
-            "--model", "-m", help="A model, as in benchmark run; repeatable. * matches those of Ollama or LM Studio."
-        ),
-    ] = None  # type: ignore[assignment]
-    prompts: Annotated[
-        list[str] | None, options.set_option("--prompts", "-p", help="A set of problems, or a file; repeatable.")
-    ] = None  # type: ignore[assignment]
+    model: list[str] | None = same_as(Inputs, "model", help=_SEVERAL_MODELS, repeatable=True)  # type: ignore[assignment]
+    prompts: list[str] | None = same_as(Inputs, "prompts", help=_SEVERAL_SETS, repeatable=True)  # type: ignore[assignment]
     output: Annotated[
         str | None, options.output_option("DIR", "The folder for the results.", "results/ranking, or results/FILE")
     ] = None
@@ -199,12 +195,7 @@ class UpdateOptions(JudgingOptions):
 
     context: typer.Context  # for `typed_options`
     results: options.Results
-    prompts: Annotated[
-        str | None,
-        options.set_option(
-            "--prompts", "-p", help="Where the problems are now.", show_default="where each run had them"
-        ),
-    ] = None
+    prompts: str | None = same_as(Inputs, "prompts", help=_WHERE_NOW, shown="where each run had them")
     rejudge: bool = same_as(StoredAnswers, "rejudge")
 
 
@@ -221,12 +212,7 @@ class MergeOptions(Options):
     """
 
     results: options.Results
-    prompts: Annotated[
-        str | None,
-        options.set_option(
-            "--prompts", "-p", help="Where the problems are now.", show_default="where the shards had them"
-        ),
-    ] = None
+    prompts: str | None = same_as(Inputs, "prompts", help=_WHERE_NOW, shown="where the shards had them")
     output: str | None = same_as(Output, "output")
     as_json: options.AsJson = False
     html: str | None = same_as(Output, "html")
@@ -272,7 +258,7 @@ class CompareOptions(Options):
     verbose: options.Verbose = False
 
 
-class DecideOptions(AllGroups, Hypothesis, OfEachModel):  # type: ignore[misc]  # the groups apply to both models
+class DecideOptions(AllGroups, Hypothesis, OfEachModel):  # the groups apply to both models
     """Sample two models only until their difference is settled.
 
     The first model is the baseline. The second ends as better, worse, within the margin, or undecided. Problems come in
@@ -293,12 +279,7 @@ class DecideOptions(AllGroups, Hypothesis, OfEachModel):  # type: ignore[misc]  
     COMMON = ("model", "prompts", "margin", "require", "max_samples", "output", "html", "dry_run")
     MODE = Mode.DECIDE
 
-    model: Annotated[
-        list[str],
-        options.model_option(
-            "--model", "-m", help="Give it twice, the baseline first. One may be the result of an earlier run."
-        ),
-    ] = field()  # type: ignore[assignment]
+    model: list[str] = same_as(Inputs, "model", help=_TWO_MODELS, repeatable=True, default=REQUIRED)  # type: ignore[assignment]
     prompts: str = same_as(Inputs, "prompts", default=REQUIRED)
     dry_run: options.DryRun = False
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "in results/")] = None

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from typer import Option
-
 from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions, SamplingOptions
-from halo_forge.settings.data import Export
+from halo_forge.settings.data import Export, ModelExport
 from halo_forge.settings.decision import Hypothesis
 from halo_forge.settings.declaring import Mode, same_as
 from halo_forge.settings.output import Output
@@ -50,7 +48,9 @@ class DataExportOptions(ProblemOptions, Export):
     as_json: options.AsJson = False
 
 
-class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # these groups configure --check
+class ModelExportOptions(
+    ProblemOptions, SamplingOptions, JudgingOptions, ModelExport
+):  # the first three are for --check
     """Write a model as a GGUF file with a Modelfile, and check it.
 
     The file's tokenizer, chat template and end tokens are always compared with the model's. With --check, both then
@@ -68,37 +68,18 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):  # th
     settled. 2 a mistake in the command or its files, 3 samples are missing, 130 stopped.
     """
 
+    COMMON = (
+        "quantization", "output", "check", "margin", "max_samples", "html", "gguf", "imatrix", "llama_cpp", "fresh",
+        "as_json",
+    )  # fmt: skip
     MODE = Mode.MODEL_EXPORT
 
     model: Annotated[
         str,
         options.path_argument(role=Role.MODEL, metavar="MODEL", help="A model's directory, an adapter, or a hub id."),
     ]
-    quantization: Annotated[
-        str | None,
-        options.text_option(
-            "--quantization", "-q", metavar="TYPE", help="A type from llama-quantize.", show_default="Q4_K_M"
-        ),
-    ] = None
-    output: Annotated[str | None, options.output_option("DIR", "The output folder.", "models/NAME-TYPE")] = None
     check: Annotated[str | None, options.set_option(help="Test on these problems that the file is no worse.")] = None
-    margin: Annotated[
-        float | None, Option(metavar="POINTS", help="The percentage points of pass@1 that the file may lose.")
-    ] = None
+    margin: float | None = same_as(Hypothesis, "margin", help="The percentage points of pass@1 that the file may lose.")
     max_samples: int | None = same_as(Hypothesis, "max_samples")
     html: str | None = same_as(Output, "html")
-    gguf: Annotated[
-        str | None,
-        options.path_option(
-            role=Role.FILE, metavar="FILE", help="Check this existing GGUF file instead of converting."
-        ),
-    ] = None
-    imatrix: Annotated[
-        str | None, options.path_option(role=Role.FILE, metavar="FILE", help="An importance matrix from llama-imatrix.")
-    ] = None
-    llama_cpp: Annotated[
-        str | None,
-        options.path_option(metavar="DIR", help="A clone or a release of llama.cpp.", show_default="on the PATH"),
-    ] = None
-    fresh: Annotated[bool, Option("--fresh", help="Start over. The folder is renamed, not deleted.")] = False
     as_json: options.AsJson = False

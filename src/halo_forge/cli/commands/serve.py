@@ -8,6 +8,7 @@ import typer
 
 from halo_forge.cli.options import JudgingOptions, path_option, text_option
 from halo_forge.settings.declaring import Mode, same_as
+from halo_forge.settings.problems import Inputs
 from halo_forge.settings.roles import Role
 from halo_forge.settings.sampling import Agent
 from halo_forge.settings.training import Cycles
@@ -40,10 +41,7 @@ class ServeOptions(JudgingOptions):
         str | None, text_option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.")
     ] = None
     queue: Annotated[int, typer.Option(help="Queue at most this many requests; refuse the rest.")] = 1024
-    prompts: Annotated[
-        str | None,
-        path_option("--prompts", "-p", role=Role.SET, metavar="SET", help="Serve these problems as agent episodes."),
-    ] = None
+    prompts: str | None = same_as(Inputs, "prompts", help="Serve these problems as agent episodes.")
     sessions: Annotated[int, typer.Option(metavar="N", help="Keep at most N episodes open at once.")] = 256
     session_timeout: Annotated[
         float, typer.Option(metavar="S", help="Close an episode after this long without a request.")
@@ -59,9 +57,7 @@ class ServeOptions(JudgingOptions):
             help="Write NeMo Gym's configuration and data set for this server here.",
         ),
     ] = None
-    max_steps: Annotated[
-        int | None, typer.Option(metavar="N", help="Allow at most N commands per episode.", show_default="100")
-    ] = None
+    max_steps: int | None = same_as(Agent, "max_steps", help="Allow at most N commands per episode.")
     agent_config: str | None = same_as(Agent, "agent_config")
     allow_in_process: bool = same_as(Cycles, "allow_in_process")
     no_verdict: Annotated[

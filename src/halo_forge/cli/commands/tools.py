@@ -12,7 +12,7 @@ from halo_forge.cli.typer_adapter import Options
 from halo_forge.settings.declaring import Mode, same_as
 from halo_forge.settings.judging import Judging
 from halo_forge.settings.problems import Problems
-from halo_forge.settings.roles import Role, with_role
+from halo_forge.settings.roles import Role
 
 VIEW_PORT = 8766
 
@@ -172,9 +172,7 @@ class ManualOptions(Options):
 
     page: Annotated[
         str | None,
-        with_role(
-            typer.Argument,
-            role=Role.TEXT,
+        options.text_argument(
             metavar="[PAGE]",
             help="A page's name, a link to a page or a section, or words to search for.",
             show_default=False,

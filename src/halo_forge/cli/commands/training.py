@@ -141,6 +141,7 @@ class SftOptions(TrainingOptions, SftInputs, Sft):
         "hardware_metrics",
         "fresh",
     )
+    FIRST = ("prompt_columns", "answer_columns")
 
     model: str | None = same_as(Inputs, "model", help=_TRAINABLE)
     gpus: str | None = same_as(Model, "gpus")
