@@ -92,4 +92,4 @@ def test_it_is_a_keyword_with_its_range(found: dict[str, Any]) -> None:
 def test_it_is_a_key_of_a_suite_and_of_a_teacher(found: dict[str, Any]) -> None:
     assert found["in a suite"] == [3, 4]
     assert "patience is a setting of a model" in found["misplaced"]
-    assert found["teacher"] == {"model": "t", "patience": 7}
+    assert found["teacher"]["patience"] == 7

@@ -11,7 +11,6 @@ import re
 import sys
 from collections import Counter, UserDict
 from collections.abc import Container, Iterable, Mapping
-from dataclasses import MISSING, dataclass, field, fields
 from functools import partial
 from inspect import Parameter
 from pkgutil import resolve_name
@@ -47,11 +46,11 @@ _OF_ROLE = {Role.SET: ("SET", "problem_sets"), Role.MODEL: ("MODEL", "models")} 
 _DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")  # [default: (the first)]
 
 
-@dataclass_transform(frozen_default=True, kw_only_default=True, field_specifiers=(field,))
+@dataclass_transform(frozen_default=True, kw_only_default=True)
 class Options:
     """The options of a command, or a group of them, as the user gave them. ``None`` stands for the default.
 
-    Every subclass is a frozen dataclass with keyword-only fields. The docstring of a command's class is its help.
+    The docstring of a command's class is its help. Only type checkers see dataclasses: real ones slow the start-up.
 
     Attributes:
         HEADING: a group's title in the help.
@@ -68,13 +67,11 @@ class Options:
 
     def __init_subclass__(cls) -> None:
         adopt(cls, Options, _as_option)
-        dataclass(frozen=True, kw_only=True, init=False, eq=False, repr=False)(cls)  # those methods slow the start-up
         if not cls.COMMON and Options not in cls.__bases__:
             cls.COMMON = _own_options(cls)
 
     def __init__(self, **values: Any) -> None:
-        known = fields(self)  # type: ignore[arg-type]  # every subclass is a dataclass
-        vars(self).update({one.name: one.default for one in known if one.default is not MISSING}, **values)
+        vars(self).update(values)
 
 
 def _own_options(options: type[Options]) -> tuple[str, ...]:
@@ -101,9 +98,8 @@ def _as_option(name: str, setting: Setting) -> tuple[Any, Any]:
         parser=expand_user_path if role.is_output or (role.is_input and role is not Role.SERVERS) else None,
         autocompletion=completes and getattr(completion, completes),
     )
-    if default is REQUIRED:
-        return Annotated[kind, option], field()  # `field()` drops an inherited default
-    return (Annotated[kind, option], default) if is_filled_in else (Annotated[kind | None, option], None)
+    is_optional = not is_filled_in and default is not REQUIRED
+    return (Annotated[kind | None, option], None) if is_optional else (Annotated[kind, option], default)
 
 
 def _typed_as(setting: Setting) -> Any:
@@ -197,18 +193,12 @@ def _build_command(name: str, command: Command) -> Any:
         def format_options(self, ctx: Any, formatter: Any) -> None:
             _format_options(options, self.get_params(ctx), ctx, formatter)
 
-    # Typer reads the options from a function's signature, so the callback gets one with the fields of the dataclass.
-    hints = get_type_hints(options, include_extras=True)
-    defaults, left_out = vars(options()), not_for(options.MODE, options)
+    # Typer reads the options from a function's signature, so the callback gets one with the fields of the class.
+    left_out = (*Options.__annotations__, *not_for(options.MODE, options))
     parameters = [
-        Parameter(
-            one.name,
-            Parameter.KEYWORD_ONLY,
-            default=defaults.get(one.name, Parameter.empty),
-            annotation=hints[one.name],
-        )
-        for one in fields(options)
-        if one.name not in left_out
+        Parameter(name, Parameter.KEYWORD_ONLY, default=getattr(options, name, REQUIRED), annotation=hint)
+        for name, hint in get_type_hints(options, include_extras=True).items()
+        if name not in left_out
     ]
     flag = Annotated[bool | None, typer.Option(help=_CONTAINER_HELP, hidden=command.is_native, show_default=False)]
     parameters.append(Parameter("container", Parameter.KEYWORD_ONLY, default=None, annotation=flag))

@@ -18,8 +18,7 @@ from typing import Any, NamedTuple, dataclass_transform
 
 from halo_forge.settings.roles import Role
 
-REQUIRED = object()
-"""As a default, it makes an option required."""
+REQUIRED = inspect.Parameter.empty  # as a default, it makes an option required
 
 
 class Mode(Flag):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-from dataclasses import fields
 from typing import Any, get_args
 
 import pytest
@@ -70,7 +69,7 @@ def help_of(command: str) -> str:
 @pytest.mark.parametrize("command", COMMANDS)
 def test_a_command_has_all_options_of_its_groups_that_are_for_its_mode(command: str) -> None:
     options, groups = COMMANDS[command]
-    of_groups = {field.name for group in groups for field in fields(group)} - {"context"}
+    of_groups = set(declared(*groups))
     assert of_groups - parameters(command) == set(not_for(options.MODE, *groups))
 
 
@@ -143,7 +142,7 @@ def test_the_help_of_one_command_imports_neither_the_library_nor_other_commands(
     command = [sys.executable, "-c", program, "benchmark", "run", "--help"]
     modules = subprocess.run(command, capture_output=True, text=True, check=True).stderr.split()
     packages = {name.split(".")[1] for name in modules if name.startswith("halo_forge.")}
-    assert packages == {"cli", "errors", "host", "models", "settings", "version"}
+    assert packages == {"_util", "cli", "errors", "host", "models", "settings", "version"}
     tables = {name.removeprefix("halo_forge.models.") for name in modules if name.startswith("halo_forge.models.")}
     assert tables == {"controls", "remote", "remote.services"}  # the help lists the controls and the services
     of_commands = [name for name in modules if name.startswith(("halo_forge.cli.commands.", "halo_forge.cli.handlers"))]

@@ -18,6 +18,8 @@ import pytest
 from halo_forge.errors import pip_install
 from halo_forge.runs import fields
 from halo_forge.runs.spec import RunSpec
+from halo_forge.settings.declaring import at_least, between
+from halo_forge.settings.values import expand_user_path
 from halo_forge.types import Language, Limits, Problem, PromptStyle
 from support.runs.running import refusal
 
@@ -80,7 +82,7 @@ def test_values_are_normalised() -> None:
     assert fields.parse_engine_options({"a": "x", "b": True, "c": Path("p")}) == {"a": "x", "b": "true", "c": "p"}
     assert fields.parse_engine_options({"a": np.int64(4), "b": {"c": None}}) == {"a": "4", "b": '{"c": null}'}
     assert (fields.parse_ks("5,1,5"), fields.parse_ks(3)) == ((5, 1), (3,))
-    assert fields.expand_user_path("scripted:~/m") == f"scripted:{Path.home()}/m"
+    assert expand_user_path("scripted:~/m") == f"scripted:{Path.home()}/m"
     assert (spec(shard="01/1").shard, fields.Shard.parse("3/100000")) == ("1/1", (3, 100_000))
     assert spec(time_limit=2).judge_config(Limits(memory_mb=99)).limits == Limits(cpu_s=2, memory_mb=99)
     assert spec(python="env/bin/python").judge_config(Limits(cpu_s=9)).python == "env/bin/python"
@@ -113,8 +115,8 @@ def test_a_folder_of_logs_is_no_installed_tracker(tmp_path: Path, monkeypatch: p
 
 def test_a_range_includes_its_ends() -> None:
     class Options(fields.Settings, frozen=True):
-        size: Annotated[float, fields.between(1, 2, "MB")] = 1
-        count: Annotated[int, fields.at_least(1)] = 1
+        size: Annotated[float, fields.allowed(*between(1, 2, "MB"))] = 1
+        count: Annotated[int, fields.allowed(*at_least(1))] = 1
         name: Annotated[str, fields.allowed(str.islower, "use lower case", None)] = "x"
         limit: Annotated[int | None, fields.parsed_by(len)] = None
 
