@@ -21,8 +21,8 @@ from halo_forge.models.function import ModelFunction
 from halo_forge.models.messages import without_none
 from halo_forge.report.content.caveat_text import lines_of
 from halo_forge.report.notebook import open_display
-from halo_forge.results import load_results
 from halo_forge.results.caveats.finding import caveats_of
+from halo_forge.results.reading import find
 from halo_forge.results.revisions import have_different_judges
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, execute_in_child
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.comparison.decision import Decision
     from halo_forge.experiments.suite import SuiteResult
+    from halo_forge.report.content.listing import Results
 
 _RESUME_HINT = "make the same call"
 
@@ -92,11 +93,31 @@ def load_result(path: PathLike) -> Result:
     """
     if not isinstance(path, str | os.PathLike):
         raise UserError(f"path has the type {type(path).__name__}; give the file of a result")
-    results, notes = load_results([os.path.expanduser(path)], imports=True)
+    results, notes = find.load_results([os.path.expanduser(path)], imports=True)
     if len(results) != 1:
         found = first_few([quote_path(result.path) for result in results] or notes, 3) or "none"
-        raise UserError(f"{quote_path(os.fspath(path))} has {len(results)} results ({found}); name a single one")
+        advice = "name a single one, or read all with load_results"
+        raise UserError(f"{quote_path(os.fspath(path))} has {len(results)} results ({found}); {advice}")
     return results[0]
+
+
+def load_results(*paths: PathLike) -> Results:
+    """Read all results in some folders or files, the oldest first, as ``halo-forge benchmark report --list`` does.
+
+    They need not be comparable. A run that is running or was stopped is among them, and has `Result.unfinished`.
+
+    Raises:
+        UserError: a folder has no result, or a file is none.
+    """
+    from halo_forge.report.content.listing import Results  # imports the comparisons
+
+    if not paths or not all(isinstance(path, str | os.PathLike) for path in paths):
+        raise UserError('give folders or files of results, as in load_results("results/")')
+    loaded = find.load_results([os.path.expanduser(path) for path in paths], unfinished=True, imports=True)
+    with _open_listener() as listener:
+        for line in loaded.notes:
+            listener(Note(f"note: {line}"))
+    return Results.by_date(loaded.results)
 
 
 def compare(
@@ -184,6 +205,7 @@ def suite(
     *,
     output: PathLike | None = None,
     html: PathLike | None = None,
+    note: str | None = None,
     fresh: bool = False,
     rejudge: bool = False,
     max_cost: float | None = None,
@@ -195,6 +217,7 @@ def suite(
     Args:
         file: a TOML file, or a dict with the same keys.
         output: the folder of the results.
+        note: a text to keep in each result.
         max_cost: the US dollars that all runs together may spend.
         max_time: the time for all runs together, such as ``"8h"``, or in seconds.
         dry_run: only check the suite, and return its plan.
@@ -207,7 +230,7 @@ def suite(
 
     with _open_listener() as listener:
         loaded_suite = read_suite(file).with_options(
-            output=output, html=html, fresh=fresh, rejudge=rejudge, max_cost=max_cost, max_time=max_time
+            output=output, html=html, note=note, fresh=fresh, rejudge=rejudge, max_cost=max_cost, max_time=max_time
         )
         function = plan_suite if dry_run else run_suite
         return function(loaded_suite, listener, threading.Event())

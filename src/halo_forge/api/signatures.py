@@ -37,6 +37,7 @@ type _Decorator[Function] = Callable[[Callable[..., Any]], Function]
 class SuiteKeywords(TypedDict, total=False):
     output: PathLike | None
     html: PathLike | None
+    note: str | None
     fresh: bool
     rejudge: bool
     max_cost: float | None

@@ -452,6 +452,9 @@ class OutputOptions(Options):
     HEADING = "Output"
 
     output: Output = None
+    note: Annotated[
+        str | None, text_option(metavar="TEXT", help="Keep this note in the result, such as what you have changed.")
+    ] = None
     as_json: AsJson = False
     verbose: Verbose = False
     html: Html = None

@@ -1,10 +1,12 @@
-"""Prints stored results to standard output: one result, one problem of it, or a comparison."""
+"""Prints stored results to standard output: one result, one problem of it, a list, or a comparison."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Sequence
 from pathlib import Path
+
+from rich.text import Text
 
 from halo_forge._util.privacy import without_home
 from halo_forge.cli.commands.benchmark import OutputFormat
@@ -13,12 +15,14 @@ from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import quote_path
 from halo_forge.host import program, shell_join, shell_quote
 from halo_forge.report.content.caveat_text import named_caveat_lines, remark_line
+from halo_forge.report.content.listing import Results, listing_table
 from halo_forge.report.content.ranking_text import shows_differences
-from halo_forge.report.files.comparison_formats import to_csv, to_json
+from halo_forge.report.content.sections.provenance import provenance_section
+from halo_forge.report.files.comparison_formats import records_to_csv, to_csv, to_json
 from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import comparison as comparison_terminal
 from halo_forge.report.terminal.comparison import gate_texts
-from halo_forge.report.terminal.result import render
+from halo_forge.report.terminal.result import plain_table, render
 from halo_forge.report.terminal.samples import ProblemView, overview_parts
 from halo_forge.results.reading.find import is_shell_pattern
 from halo_forge.results.reading.inspecting import Overview, overview_of, samples_in
@@ -38,6 +42,9 @@ def print_result(result: Result, overview: Overview | None = None) -> None:
     console.print(render(result), crop=False)
     for part in overview_parts(result, overview, console.width):
         console.print(part)
+    if lines := provenance_section(result).lines:
+        console.print()
+        console.file.writelines(f"{line.text}\n" for line in lines)  # rich would change a command's lines and tabs
     # Suggest one problem to look at, preferably from the largest group of failures.
     failed_ids = (min(problems) for problems in sorted(overview.failed.values(), key=len, reverse=True))
     running_ids = (episode.problem_id for episode in overview.playing)
@@ -45,6 +52,27 @@ def print_result(result: Result, overview: Overview | None = None) -> None:
         command = f"{program()} benchmark report {shell_quote(result.path)} --show {shell_quote(example)}"
         console.print()
         suggest(console, "look at one problem", command)
+
+
+def print_listing(results: Results, output_format: OutputFormat) -> None:
+    """Print a line for each result, as a table, or as ``csv`` or ``json``."""
+    if output_format != "table":
+        records = without_home(results.records())
+        is_csv = output_format == "csv"
+        print_document(records_to_csv(records) if is_csv else encode_document({"results": records}).decode())
+        return
+
+    console, rows = out(), listing_table(results)
+    if not console.is_terminal:
+        console.width = _UNLIMITED_WIDTH
+    numbers = [position for position, title in enumerate(rows[0]) if title in ("problems", "pass@1")]
+    table = plain_table(*rows[0], right_aligned=numbers)
+    table.padding = (0, 2, 0, 0)
+    for column in table.columns:
+        column.overflow, column.no_wrap = "fold", column.header not in ("result", "set", "note")
+    for row in rows:
+        table.add_row(*(Text(cell.value) for cell in row.values()))
+    console.print(table)
 
 
 def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) -> None:

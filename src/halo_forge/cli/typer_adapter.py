@@ -11,6 +11,7 @@ import re
 import sys
 from collections import Counter, UserDict
 from collections.abc import Container, Iterable, Mapping
+from copy import copy
 from dataclasses import dataclass, field
 from functools import partial
 from pkgutil import resolve_name
@@ -66,12 +67,18 @@ def typed_options(settings: Mapping[str, Any], context: typer.Context) -> dict[s
     return {name: settings[name] for name, source in sources.items() if source and source.name == "COMMANDLINE"}
 
 
-def repeated_options(context: typer.Context) -> set[str | None]:
-    """The names of the options that were typed more than once."""
-    parser = context.command.make_parser(context)
+def repeated_options(context: typer.Context) -> dict[str, list[Any]]:
+    """All values of each option that was typed more than once, by its name. They are not converted or checked."""
+    command = copy(context.command)
+    command.params = list(map(copy, command.params))
+    for parameter in command.params:
+        parameter.multiple = True  # otherwise the parser keeps only the last value
+
+    parser = command.make_parser(context)
     parser.ignore_unknown_options = True  # those of `other_names`, which are meant to override
-    _, _, typed = parser.parse_args(sys.argv[1:])
-    return {name for name, count in Counter(parameter.name for parameter in typed).items() if count > 1}
+    values, _, typed = parser.parse_args(sys.argv[1:])
+    counts = Counter(parameter.name for parameter in typed)
+    return {name: values[name] for name, count in counts.items() if name and count > 1}
 
 
 class Command(NamedTuple):

@@ -18,7 +18,7 @@ from halo_forge.comparison.types import Absent, Category, Change, Comparison, Di
 
 OFFERED = """
     absent board build checks cut_answers decision feedback_gain gate grid interim limited_episodes lost_samples margin
-    odd_runs ranking resources selection statistics types
+    odd_runs ranking resources selection settings statistics types
 """
 
 __all__ = [

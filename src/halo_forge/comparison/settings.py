@@ -67,6 +67,18 @@ def may_differ(results: Sequence[Result]) -> list[Setting]:
     ]
 
 
+def sampling_of(result: Result) -> dict[str, Any]:
+    """The sampling settings that fit into a table's cell, by their keys in the result."""
+    settings = result.run_record.sampling.to_json()
+    return {name: value for name, value in settings.items() if not isinstance(value, dict | list | tuple)}
+
+
+def differing_sampling(results: Sequence[Result]) -> list[str]:
+    """The keys of `sampling_of` in which the results differ, as far as they record their sampling."""
+    recorded = list(filter(None, map(sampling_of, results)))
+    return [name for name in _names(recorded) if len({settings.get(name) for settings in recorded}) > 1]
+
+
 def _names(groups: Iterable[Iterable[str]]) -> list[str]:
     return list(dict.fromkeys(name for group in groups for name in group))
 

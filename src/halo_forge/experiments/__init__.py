@@ -1,7 +1,8 @@
 """Experiments combine several runs into one answer. Nothing here prints.
 
 `decide` samples two models until their difference is settled, `suite` measures several models on several benchmarks,
-and `checkpoints` does that for a trainer's folder. Each of their runs is an ordinary one (`halo_forge.runs`).
+and `checkpoints` does that for a trainer's folder, and `trainings` for several. Each of their runs is an ordinary one
+(`halo_forge.runs`).
 """
 
-OFFERED = "check checkpoints decide decide_settings suite suite_file"
+OFFERED = "check decide decide_settings suite suite_file sweep trainings"

@@ -6,11 +6,12 @@ import contextlib
 import math
 import threading
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from halo_forge._util.privacy import without_home
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.comparison.odd_runs import stopped_early
 from halo_forge.errors import (
@@ -40,6 +41,8 @@ from halo_forge.runs.session.publish import track_result
 from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.updating import UpdateSpec
+from halo_forge.store.lines import encode_document
+from halo_forge.store.ownership import read_document
 from halo_forge.store.suite import Status
 from halo_forge.types.events import (
     Event,
@@ -120,10 +123,21 @@ class Cells:
             return True
 
         self._listener(Note(f"{self._heading(cell)}: complete{found.remark}"))
+        stored = self._with_note(cell, stored)
         track_result(stored, self._specs[cell].track, self._listener, self._cancel)  # a tracker may have failed
         self._results[cell] = stored
         self._note_turn(cell, stored, Status.DONE)
         return True
+
+    def _with_note(self, cell: Cell, result: Result) -> Result:
+        """Give a complete result a new note. Its run is not resumed for that, because its server may be down."""
+        spec = self._specs[cell]
+        if spec.note is None or (note := without_home(spec.note) or None) == result.run_record.note:
+            return result
+        noted, file = result.with_run(replace(result.run_record, note=note)), Path(str(spec.output))
+        write_file(file, encode_document(read_document(file) | {"run": noted.run}))
+        _record_as_complete(self._suite, spec, self._checked.digests[title_of(*cell)])
+        return noted
 
     def run(self, cell: Cell, dollars: float | None = None, **changes: Any) -> Result | None:
         """Run a cell. For one round, it has other settings, and may spend only some `dollars`.
@@ -257,7 +271,7 @@ class Cells:
     def _note_turn(self, cell: Cell, result: Result, status: Status) -> None:
         counted = result.samples.total + result.unscored
         self._totals[cell] = counted + result.missing
-        name = result.model if result.model and self._suite.is_named_by_server(cell[0]) else cell[0]
+        name = self._suite.row_name(cell[0], result.model)
         judged = counted + (result.beginning.kept if result.beginning else 0)
         self._log.set_status(cell, status, model=name, judged=judged, total=self._totals[cell])
         if self._suite.max_cost is not None:

@@ -57,6 +57,7 @@ _NOT_DIGESTED = (
     "header",
     "hardware_metrics",
     "output",
+    "note",
 )
 # The digest has what these files hold, so it does not matter how their paths are written.
 _DIGESTED_BY_CONTENT = ("prompts", "only", "few_shot", "python", "agent_config", "agent_program", "with_files")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
@@ -47,14 +47,12 @@ def as_suite(folder: Path, base: str | None, settings: Mapping[str, Any], listen
         listener(Note("note: the base model was not found; to measure that too, add --base MODEL"))
     else:
         models = {BASE: base, **models}
-    suite = read_suite(
-        {"output": _default_output(folder), **settings, "models": models}, origin=quote_path(str(folder))
-    )
+    suite = read_suite({"output": default_output(folder), **settings, "models": models}, origin=quote_path(str(folder)))
     return suite if settings.get("shard") is None else _in_folder_of_shard(suite, Shard.parse(settings["shard"]))
 
 
-def _default_output(folder: Path) -> Path:
-    """``results/out``, or ``results/week2-out`` if the first belongs to another folder that still exists."""
+def default_output(folder: Path, taken: Container[Path] = ()) -> Path:
+    """``results/out``, or ``results/week2-out`` if the first is `taken`, or is of another folder that still exists."""
     parts = Path(os.path.abspath(folder)).parts[1:]
     candidates = [Path("results", safe_name(*parts[-count:])) for count in range(1, len(parts) + 1)]
 
@@ -62,9 +60,9 @@ def _default_output(folder: Path) -> Path:
         sources = (stored_source(RunFiles.of(file)) for file in _stored_checkpoints(output, "*/"))
         return {path.resolve() for source in sources if source and (path := Path(source).expanduser().parent).is_dir()}
 
-    known = {output: trainings(output) for output in candidates}
-    own = (output for output in candidates if folder.resolve() in known[output])
-    return next(chain(own, (output for output in candidates if not known[output])), Path("results", safe_name(*parts)))
+    known = {output: trainings(output) for output in candidates if output not in taken}
+    own = (output for output in known if folder.resolve() in known[output])
+    return next(chain(own, (output for output in known if not known[output])), Path("results", safe_name(*parts)))
 
 
 def _stored_checkpoints(folder: Path, below: str = "") -> list[Path]:

@@ -192,18 +192,18 @@ def _check(
     model_pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     alpha = ALPHA / model_pairs  # the strictest level of Holm's correction for comparing every pair
     titled = {title_of(*cell): spec for cell, spec in specs.items()}
-    request = CheckRequest(titled, alpha, dry_run, CellReader(suite.folder, _addresses(specs), dry_run))
+    request = CheckRequest(titled, alpha, dry_run, CellReader(suite.folder, _addresses(suite, specs), dry_run))
     with waiting(listener, f"checking {pluralise(len(specs), 'run')}"), within(suite.origin):
         return check_in_child(request, listener, cancel)
 
 
-def _addresses(specs: Mapping[Cell, RunSpec]) -> dict[str, Address]:
-    """The server of each model that has one."""
+def _addresses(suite: Suite, specs: Mapping[Cell, RunSpec]) -> dict[str, Address]:
+    """The server of each model that has one. The variants of a sweep are one model, and so don't take turns at it."""
     addresses = {}
     for (model, _), spec in specs.items():
         with contextlib.suppress(UserError):  # the check reports it, with the cell's title
             if not callable(spec.model) and (address := spec.source_of(str(spec.model)).address) is not None:
-                addresses[model] = address
+                addresses[suite.variant(model).model] = address
     return addresses
 
 
@@ -212,16 +212,12 @@ def _by_row_name(suite: Suite, results: Mapping[Cell, Result]) -> dict[Cell, Res
 
     Each cell is named on its own, because a server may have had another model for another benchmark.
     """
-
-    def name_of(model: str, result: Result) -> str:
-        return result.model if result.model and suite.is_named_by_server(model) else model
-
     rows = {}
     for (model, benchmark), result in results.items():
-        name = name_of(model, result)
-        other_names = {name_of(other, theirs) for (other, _), theirs in results.items() if other != model}
+        name = suite.row_name(model, result.model)
+        other_names = {suite.row_name(other, theirs.model) for (other, _), theirs in results.items() if other != model}
         if name != model and name in other_names:
-            name = f"{name} ({model})"
+            name = f"{name} ({suite.variant(model).model})"
         rows[name, benchmark] = result
     return rows
 

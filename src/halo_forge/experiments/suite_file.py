@@ -10,7 +10,7 @@ import os
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from halo_forge._util.readers.loader_names import without_function
 from halo_forge._util.secrets import without_url_secrets
 from halo_forge.errors import MISSING_PROMPTS, UserError, did_you_mean, quote, quote_path
 from halo_forge.experiments.model_patterns import matching_models
+from halo_forge.experiments.sweep import Variant, variants_of, with_stored_variant
 from halo_forge.host import local_path
 from halo_forge.models.built_in import MODELS
 from halo_forge.models.registry import AUTO, find_model
@@ -48,7 +49,7 @@ _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the pr
 _COMMAND_LINE_FOLDER = "results/ranking"
 _SUITE_KEYS = frozenset({"output", "html"})
 # Keys that a model's entry may override although they are `ScoreSettings`.
-_MODEL_OR_BENCHMARK_KEYS = {"workers", "cluster", *PRICE_SETTINGS, "hardware_metrics", "results_jsonl", "track"}
+_MODEL_OR_BENCHMARK_KEYS = {"workers", "cluster", *PRICE_SETTINGS, "hardware_metrics", "results_jsonl", "track", "note"}
 # The selection of problems and the judging must be the same for all models, so only benchmarks may set these.
 _BENCHMARK_KEYS = {*ScoreSettings.model_fields, "prompts"} - _MODEL_OR_BENCHMARK_KEYS
 _MODEL_KEYS = {"model", "model_name", "engine", "engine_option", "concurrency", "gpus"}
@@ -65,6 +66,7 @@ class Suite:
         shared: the top-level settings.
         models, benchmarks: the settings of each entry, keyed by its name.
         fresh, rejudge: the options of this command, which a file cannot have.
+        variants: for each name in `models` that comes from a sweep, its model and what sets it apart.
     """
 
     origin: str
@@ -73,6 +75,7 @@ class Suite:
     benchmarks: _Entries
     fresh: bool = False
     rejudge: bool = False
+    variants: Mapping[str, Variant] = field(default_factory=dict)
 
     @property
     def folder(self) -> Path:
@@ -100,25 +103,34 @@ class Suite:
         rejudge: bool,
         max_cost: float | None = None,
         max_time: object = None,
+        note: str | None = None,
         **paths: str | os.PathLike[str] | None,
     ) -> Suite:
         """A copy of the suite with a command's options. `paths` are ``output`` and ``html``; ``None`` keeps one."""
         given: dict[str, Any] = {name: expand_user_path(path) for name, path in paths.items() if path is not None}
-        given |= {
-            name: limit for name, limit in {"max_cost": max_cost, "max_time": max_time}.items() if limit is not None
-        }
+        others = {"max_cost": max_cost, "max_time": max_time, "note": note}
+        given |= {name: value for name, value in others.items() if value is not None}
         return replace(self, shared=self.shared | given, fresh=fresh, rejudge=rejudge)
 
     def cell(self, model: str, benchmark: str, *overrides: Mapping[str, Any]) -> dict[str, Any]:
         """The settings of one model on one benchmark. Unless a server names the model, its entry does."""
         shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
-        output = result_file(f"{self.folder}/{safe_name(benchmark)}/", safe_name(model))
-        name = {} if self.is_named_by_server(model) else {"model_name": model}
+        variant = self.variant(model)
+        output = result_file(f"{self.folder}/{safe_name(benchmark)}/", variant.file_name)
+        name = {} if self.is_named_by_server(model) else {"model_name": variant.model}
         return _merge(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output}, *overrides)
+
+    def variant(self, model: str) -> Variant:
+        """Outside a sweep, a model is its own only variant."""
+        return self.variants.get(model, Variant(model))
+
+    def row_name(self, model: str, served: str | None) -> str:
+        """A model's name in the table, given its name in a result."""
+        return self.variant(model).name(served if self.is_named_by_server(model) else None)
 
     def is_named_by_server(self, model: str) -> bool:
         """Whether the model's name comes from its server. File names then use the address, as it may be offline."""
-        entry = self.models[model]
+        entry, model = self.models[model], self.variant(model).model
         source = entry["model"]
         engine = entry.get("engine", self.shared.get("engine"))
         if not isinstance(source, str) or "model_name" in entry or model != _default_name(entry, "model", engine):
@@ -141,6 +153,11 @@ class Suite:
                 with within(self.origin), within(f"{model} on {benchmark}"):
                     cell = {name: value for name, value in self.cell(model, benchmark).items() if value is not None}
                     specs[model, benchmark] = RunSpec(**cell, fresh=self.fresh, rejudge=self.rejudge)
+
+        taken = {spec.output for spec in specs.values()}
+        for (model, benchmark), spec in specs.items():
+            specs[model, benchmark] = stored = with_stored_variant(spec, self.variant(model).model, taken)
+            taken.add(stored.output)
         return dict(zip(specs, without_needless_limits(list(specs.values())), strict=True))
 
     def one_run(self, command_line: Mapping[str, Any], listener: Listener = ignore) -> dict[str, Any]:
@@ -240,7 +257,7 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any], *, origin: st
         if raw_models or raw_benchmarks:  # one of the two lists may be replaced by a top-level `model` or `prompts`
             models |= _top_level_entry(shared, models, "models", "model")
             benchmarks |= _top_level_entry(shared, benchmarks, "benchmarks", "prompts")
-    return Suite(origin, shared, models, benchmarks)
+        return _with_sweeps(Suite(origin, shared, models, benchmarks))
 
 
 def suite_of(models: Sequence[str], prompts: Sequence[str], settings: Mapping[str, Any]) -> Suite:
@@ -265,7 +282,23 @@ def suite_of(models: Sequence[str], prompts: Sequence[str], settings: Mapping[st
         if name not in suite.models or not (has_service or suite.models[name] == entry):
             with within(f"--model {without_url_secrets(_URL_SECRETS.sub('', model))}"):
                 _add_entry(suite.models, name, entry, advice)
-    return _with_free_local_models(suite)
+    return _with_sweeps(_with_free_local_models(suite))
+
+
+def _with_sweeps(suite: Suite) -> Suite:
+    """Replace each model that has a list for a setting of sampling, of its own or at the top, with its variants."""
+    models: _Entries = {}
+    variants = {}
+    for model, entry in suite.models.items():
+        settings = _merge(suite.shared, entry)
+        is_greedy = _parsed(bool, (entry if "temperature" in entry else settings).get("greedy"))
+        if is_greedy and isinstance(settings.get("temperature"), list | tuple):
+            raise UserError("--greedy is temperature 0; leave it out to try several temperatures")
+        for variant, values in variants_of(model, settings).items():
+            if variant.name() in models:
+                raise UserError(f"a model and a row of a sweep are both called {quote(variant.name())}; rename one")
+            models[variant.name()], variants[variant.name()] = entry | values, variant
+    return replace(suite, models=models, variants=variants)
 
 
 def _with_free_local_models(suite: Suite) -> Suite:

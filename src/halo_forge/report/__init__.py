@@ -8,8 +8,9 @@ Nothing here generates or judges samples. The data comes from `halo_forge.result
 """
 
 OFFERED = """
-    content.agent_text content.caveat_text content.numbers content.plan_text content.raft_text content.ranking_text
-    content.training_plan_text files.atif files.comparison_formats files.figures files.table_formats html notebook
+    content.agent_text content.caveat_text content.listing content.numbers content.plan_text content.raft_text
+    content.ranking_text content.sections.provenance content.training_plan_text
+    files.atif files.comparison_formats files.figures files.table_formats html notebook
     terminal.comparison terminal.console terminal.decision terminal.progress terminal.raft terminal.result
     terminal.samples terminal.sentences tracking.base tracking.logged tracking.post tracking.record view.catalogue
     view.server view.site

@@ -42,6 +42,7 @@ from halo_forge.runs.session.inputs import choose_problems
 from halo_forge.runs.session.judging import Judging, measure_hardware, open_judging, read_hardware_sessions
 from halo_forge.runs.session.narrowing import narrowing_note
 from halo_forge.runs.session.outputs import declare_named_output
+from halo_forge.runs.session.provenance import Dating, with_provenance
 from halo_forge.runs.session.publish import deliver, mark_unfinished, publish, storing_an_error
 from halo_forge.runs.session.time_limit import TimeLimit
 from halo_forge.runs.spec import RunSpec
@@ -190,9 +191,10 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
     scope, beginning = _counted_part(work, store, done) or (work.scope, None)
     # Times and hardware were measured for the whole run, so a part of it gets none.
     is_whole = beginning is None and not _count_outside(work.scope, store)
+    dating = Dating()
     result = summarize(
         replace(problems, caveats=(*problems.caveats, *done.caveats)),
-        work.counted(scope.of(store.read_judged(), timed=is_whole)),
+        work.counted(scope.of(dating.watching(store.read_judged()), timed=is_whole)),
         spec.ks,
         _run_section(spec, work, store, done.model),
         work.wanted,
@@ -204,7 +206,7 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
         beginning=beginning,
         at_time_limit=done.has_time_limit and beginning is not None,
     )
-    result = _with_options(work.adjusted(result), spec)
+    result = work.adjusted(result.with_run(dating.dated(result.run_record)))
     with_all_tries = add_tries(result, problems, store, work.prices)
     if done.has_time_limit and (cut := [number for number, one in with_all_tries.later_tries.items() if one.missing]):
         with_all_tries = add_tries(_before_try(result, cut[0]), problems, store, work.prices)
@@ -253,13 +255,7 @@ def _hand_over(result: Result, spec: RunSpec, work: RunWork, session: Session, d
 def _run_section(spec: RunSpec, work: RunWork, store: RunStore, model: ModelRecord) -> JSONObject:
     run = work.judging.settings(work.settings, spec.ks, store.record.sandbox)
     prompts = spec.prompts if isinstance(spec.prompts, str) else None
-    return replace(run, model=model, prompts=prompts, key=dict(spec.key)).to_json()
-
-
-def _with_options(result: Result, spec: RunSpec) -> Result:
-    """A result with its command's options, if it has cut answers. A comparison then says how to finish them."""
-    options = spec.command_line() if result.samples.cut else None
-    return result if options is None else result.with_run(replace(result.run_record, options=tuple(options)))
+    return with_provenance(replace(run, model=model, prompts=prompts, key=dict(spec.key)), spec, store.files).to_json()
 
 
 def _count_outside(scope: Scope, store: RunStore) -> int:

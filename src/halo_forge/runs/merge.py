@@ -44,6 +44,7 @@ from halo_forge.runs.session.outputs import (
     safe_name,
 )
 from halo_forge.runs.session.pipeline import with_unjudgeable
+from halo_forge.runs.session.provenance import merged_provenance
 from halo_forge.runs.session.publish import deliver, write_page
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
 from halo_forge.store.identity import (
@@ -410,7 +411,7 @@ def _combined(runs: Sequence[RunRecord]) -> RunRecord:
 def _run_settings(shards: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> RunRecord:
     """The ``run`` section of the merged result."""
     parts = [shard.result.run_record for shard in shards]
-    run = _combined(parts)
+    run = merged_provenance(_combined(parts), parts)
     if any(part.model.engine_version != run.model.engine_version for part in parts):
         listener(Note("note: the engine's version differs between the parts; the result names that of the first"))
 

@@ -289,7 +289,9 @@ class RunRecord(Section):
     platform: str | None = None
     prompts: str | None = None
     key: dict[str, str] = field(default_factory=dict)
-    options: tuple[str, ...] | None = None
+    options: tuple[str, ...] | None = None  # of the command that repeats the run
+    date: str | None = None  # of the latest answer, in ISO 8601
+    note: str | None = None
     part_of: str | None = None  # the result from which ``benchmark decide`` drew the counts
     looks: LooksRecord = field(default_factory=LooksRecord)
     official_report: str | None = None  # see `halo_forge.results.swe_bench`

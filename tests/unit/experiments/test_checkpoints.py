@@ -84,7 +84,7 @@ def test_another_folder_gets_a_hint(folder: str, hint: str) -> None:
 def test_the_dry_run_checks_the_place_of_the_report() -> None:
     checkpoint(1)
     options = CheckpointsOptions(
-        folder="out", prompts="demo", dry_run=True, html="out/checkpoint-1/trainer_state.json/r"
+        folders=["out"], prompts="demo", dry_run=True, html="out/checkpoint-1/trainer_state.json/r"
     )
     with pytest.raises(UserError, match="is a file, not a folder"):
         measure_folder(options)

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 import halo_forge as hf
-from halo_forge.experiments.checkpoints import _default_output
+from halo_forge.experiments.checkpoints import default_output
 from halo_forge.experiments.decide import decide
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.experiments.lineage import of_other_trainings
@@ -161,12 +161,12 @@ def test_a_curve_has_the_checkpoints_of_one_training(
 def test_two_trainers_folders_of_one_name_get_their_own_results() -> None:
     for week in ("week1", "week2"):
         Path(week, "out").mkdir(parents=True)
-        output = _default_output(Path(week, "out"))
+        output = default_output(Path(week, "out"))
         write_result(output / "p" / "checkpoint-5.json", [(1, 1)], **{"run.model.source": f"{week}/out/checkpoint-5"})
-    assert [str(_default_output(Path(week, "out"))) for week in ("week1", "week2")] == [
+    assert [str(default_output(Path(week, "out"))) for week in ("week1", "week2")] == [
         "results/out",
         "results/week2-out",
     ]
 
     shutil.rmtree("week1")
-    assert str(_default_output(Path("week2/out"))) == "results/week2-out"
+    assert str(default_output(Path("week2/out"))) == "results/week2-out"

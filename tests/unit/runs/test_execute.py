@@ -214,7 +214,8 @@ def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> Non
     result, _ = run(**settings)
     facts = tuple(map(ProblemFacts.of, load_problems("p.jsonl").problems))
     order = SampleOrder(("b", "a"), 2, shares_prompts=True)
-    assert pending == PendingResult(result.run, facts, 4, (2,), ("pass^2",), Prices(1, 2), order=order)
+    undated = {key: value for key, value in result.run.items() if key != "date"}
+    assert pending == PendingResult(undated, facts, 4, (2,), ("pass^2",), Prices(1, 2), order=order)
     assert not Path("r.pending.jsonl").exists()
 
 

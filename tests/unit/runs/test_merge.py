@@ -79,7 +79,8 @@ def test_the_merged_result_is_that_of_a_single_run() -> None:
     events = Events()
     result = merged("parts", events=events, html="pages/")
 
-    differing = {"timing": True, "hardware": True, "tokens": {"per_second"}}
+    differing = {"timing": True, "hardware": True, "tokens": {"per_second"}, "run": {"date"}}
+    assert result.run["date"] == max(part.run["date"] for part in parts)
     assert result.model_dump(exclude=differing) == whole.model_dump(exclude=differing)  # type: ignore[arg-type]
     assert result.timing.generation_time == pytest.approx(sum(part.timing.generation_time or 0 for part in parts))
     assert (result.path, events.of(Finished)) == ("results/m-p-merged.json", [Finished(result)])
@@ -106,7 +107,7 @@ def test_shards_of_a_file_of_samples_are_merged_with_the_problems_in_another_pla
     assert refusal(merged).startswith("the problems of these results cannot be read (")
     result = merged(prompts="moved/p.jsonl")
     assert (result.path, passes(result)) == ("results/s-p-merged.json", passes(whole))
-    assert result.run == whole.run | {"prompts": "moved/p.jsonl"}
+    assert result.run == whole.run | {"prompts": "moved/p.jsonl", "date": result.run["date"]}
     assert read_json("results/s-p-merged.run.json") == read_json("r.run.json")
 
     write_problems("ab", prompt="Other.")
@@ -343,7 +344,7 @@ def test_a_shard_for_which_the_file_has_no_sample_is_merged_too() -> None:
 
     whole, _ = run(samples_file="s.jsonl")
     result = merged()
-    assert (passes(result), result.run, result.missing) == (passes(whole), whole.run, 0)
+    assert (passes(result), result.run, result.missing) == (passes(whole), whole.run | {"date": result.run["date"]}, 0)
     assert result.timing.verification_time is not None
 
 

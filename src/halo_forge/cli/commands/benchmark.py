@@ -86,6 +86,7 @@ class SuiteOptions(AllGroups):
           -p humaneval --samples 1 --max-cost 2 --html best.html
       halo-forge benchmark suite suite.toml
 
+    A repeated --temperature, --system-prompt or other setting of sampling is a sweep, with a row for each combination.
     In a file, each model and benchmark can have its own options (see halo-forge manual suites).
 
     Run the same command again to resume the suite, or after adding a model or a benchmark. What is complete is kept.
@@ -123,10 +124,12 @@ class CheckpointsOptions(AllGroups):
     """Measure a trainer's checkpoints and their base model.
 
     Each checkpoint-N in the folder is an ordinary run, and the results are compared in the order of their steps.
+    Several folders are several trainings, and the report draws a curve for each.
 
     \b
-    Example:
+    Examples:
       halo-forge benchmark checkpoints out/ -p humaneval --greedy --html curve.html
+      halo-forge benchmark checkpoints week1/ week2/ -p test.jsonl --html both.html
 
     Run the same command again to measure the new checkpoints. One that is still being written is skipped. The exit
     statuses are those of benchmark suite.
@@ -138,7 +141,9 @@ class CheckpointsOptions(AllGroups):
         **dict.fromkeys(("concurrency", "max_cost", "request_field", "header"), "no server is asked"),
     }
 
-    folder: Annotated[str, options.path_argument(role=Role.FILE, metavar="FOLDER", help="The trainer's output.")]
+    folders: Annotated[
+        list[str], options.path_argument(role=Role.FILE, metavar="FOLDER", help="The output of each training.")
+    ]
     prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
     base: Annotated[str | None, options.model_option(help="The untrained model.", show_default="as recorded")] = None
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
@@ -339,7 +344,7 @@ class ReportOptions(Options):
     """Show a result, also while its run is running or stopped.
 
     Without options it prints the result, and lists the failed problems and the episodes that are being played. --show
-    prints the samples or episodes of one problem.
+    prints the samples or episodes of one problem. --list gives each result of a folder one line.
 
     --html writes one file, which needs no network and shows several results side by side: pass@k with intervals,
     outcomes, categories, tokens and time, and every sample with its prompt, its code, what the compiler said, and how
@@ -350,6 +355,7 @@ class ReportOptions(Options):
     \b
     Examples:
       halo-forge benchmark report results/demo.json
+      halo-forge benchmark report results/ --list
       halo-forge benchmark report results/demo.json --show HumanEval/3
       halo-forge benchmark report results/demo.json --html report.html
       halo-forge benchmark report results/full-smollm2-135m-demo --html r.html
@@ -358,6 +364,9 @@ class ReportOptions(Options):
     """
 
     results: options.Results
+    list_: Annotated[
+        bool, typer.Option("--list", help="List the results with their dates and notes. Compare nothing.")
+    ] = False
     show: Annotated[
         str | None, typer.Option(metavar="ID", help="Print the samples or episodes of the problem with this id.")
     ] = None

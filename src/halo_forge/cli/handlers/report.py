@@ -8,12 +8,13 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import OutputFormat, ReportOptions
-from halo_forge.cli.printing import note_baseline, print_comparison, print_problem, print_result
+from halo_forge.cli.printing import note_baseline, print_comparison, print_listing, print_problem, print_result
 from halo_forge.cli.terminal import note, out
 from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import ResultFileError, UserError, option_of, pluralise, quote_path
 from halo_forge.report.content import raft_text
+from halo_forge.report.content.listing import Results
 from halo_forge.report.files.atif import episodes_of, session_id, trajectory
 from halo_forge.report.files.figures import figures, is_our_figure
 from halo_forge.report.html import evidences_of, to_html
@@ -40,6 +41,9 @@ _Trajectories = tuple[Result, Path, list[Output]]  # a result, its folder, and t
 
 def report_results(options: ReportOptions) -> None:
     """Report on results, or on a RAFT run if the only path is its summary or its directory."""
+    if options.list_:
+        _list_results(options)
+        return
     if len(options.results) == 1 and (summary := find_summary(options.results[0])) is not None:
         report_raft(*summary, options)
         return
@@ -81,6 +85,16 @@ def report_results(options: ReportOptions) -> None:
         print_comparison(comparison(), output_format)
     _write_trajectories(trajectories)
     write_reports(reports)
+
+
+def _list_results(options: ReportOptions) -> None:
+    for name in ("show", "full", "html", "figures", "atif", "k", "baseline"):
+        if getattr(options, name):
+            raise UserError(f"--list only lists the results; leave it or {option_of(name)} out")
+    if options.format_ in ("markdown", "latex"):
+        raise UserError(f"--list has no --format {options.format_}; give table, csv or json")
+    results, _ = _load_results(options.results, is_table=False)
+    print_listing(Results.by_date(results), options.format_ or "table")
 
 
 def _output_format(options: ReportOptions) -> OutputFormat | None:

@@ -7,19 +7,21 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import CheckpointsOptions, SuiteOptions
+from halo_forge.cli.options import SamplingOptions
 from halo_forge.cli.printing import note_sampled_gain, print_comparison
 from halo_forge.cli.terminal import err, out, print_plan, with_progress
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
 from halo_forge.errors import UserError, option_of
-from halo_forge.experiments.checkpoints import as_suite, measure_curve, plan_curve
 from halo_forge.experiments.suite import plan_suite, run_suite
 from halo_forge.experiments.suite_file import Suite, read_suite, suite_of
+from halo_forge.experiments.sweep import SWEPT
+from halo_forge.experiments.trainings import as_suites, measure_curves, plan_curves
 from halo_forge.report.terminal.progress import Display
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSpec
 from halo_forge.types.events import Note
 
-_FOR_WHOLE_SUITE = {"output", "html", "fresh", "rejudge", "max_cost", "max_time"}
+_FOR_WHOLE_SUITE = {"output", "html", "fresh", "rejudge", "max_cost", "max_time", "note"}
 
 
 def measure_suite(options: SuiteOptions) -> int:
@@ -30,6 +32,7 @@ def measure_suite(options: SuiteOptions) -> int:
         rejudge=options.rejudge,
         max_cost=options.max_cost,
         max_time=options.max_time,
+        note=options.note,
     )
     if options.dry_run:
         return print_plan(with_progress(plan_suite, suite), as_json=options.as_json)
@@ -44,6 +47,7 @@ def measure_suite(options: SuiteOptions) -> int:
 def _suite(options: SuiteOptions) -> Suite:
     settings = typed_options(given_options(options, RunSpec.model_fields.keys() - _FOR_WHOLE_SUITE), options.context)
     if options.file is None:
+        settings |= {name: values for name, values in repeated_options(options.context).items() if name in SWEPT}
         _check_repeats(options, settings)
         return suite_of(settings.pop("model", ()), settings.pop("prompts", ()), settings)
 
@@ -55,11 +59,13 @@ def _suite(options: SuiteOptions) -> Suite:
 
 
 def _check_repeats(options: SuiteOptions, settings: Mapping[str, object]) -> None:
-    """An option after each of several models looks as if it were that model's, but only its last value counts."""
+    """Other repeated options look like a sweep, or like each model's own, but only their last value counts."""
     repeated = sorted(
-        name for name in repeated_options(options.context) if name and not isinstance(settings.get(name), list | tuple)
+        name for name in repeated_options(options.context) if not isinstance(settings.get(name), list | tuple)
     )
-    if len(options.model or ()) < 2 or not repeated:
+    if len(options.model or ()) < 2:
+        repeated = [name for name in repeated if name in SamplingOptions.__dataclass_fields__]
+    if not repeated:
         return
     advice = "give each model its own in a suite's file (halo-forge manual suites)"
     if prices := [name for name in repeated if name in PRICE_SETTINGS]:  # a wrong one would break --max-cost
@@ -71,13 +77,17 @@ def _check_repeats(options: SuiteOptions, settings: Mapping[str, object]) -> Non
 
 def measure_folder(options: CheckpointsOptions) -> int:
     settings = given_options(options, RunSpec.model_fields.keys() - {"html", "fresh", "rejudge"})
-    suite = as_suite(Path(options.folder), options.base, settings, Display(err()))
-    suite = suite.with_options(html=options.html, fresh=options.fresh, rejudge=options.rejudge)
+    suites = as_suites([Path(folder) for folder in options.folders], options.base, settings, Display(err()))
+    trainings = {
+        name: suite.with_options(html=options.html, fresh=options.fresh, rejudge=options.rejudge)
+        for name, suite in suites.items()
+    }
     if options.dry_run:
-        return print_plan(with_progress(plan_curve, suite), as_json=options.as_json)
+        return print_plan(with_progress(plan_curves, trainings), as_json=options.as_json)
 
-    curve, failures = with_progress(measure_curve, suite)
-    print_comparison(curve, "json" if options.as_json else "table")
-    note_sampled_gain(curve)
-    (err() if options.as_json else out()).print(f"results  {suite.folder}", soft_wrap=True)
+    curves, failures = with_progress(measure_curves, trainings)
+    print_comparison(curves, "json" if options.as_json else "table")
+    note_sampled_gain(curves)
+    for suite in trainings.values():
+        (err() if options.as_json else out()).print(f"results  {suite.folder}", soft_wrap=True)
     return NOT_DONE if failures else 0

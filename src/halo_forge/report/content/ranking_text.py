@@ -27,9 +27,9 @@ def is_in_rank_order(compared: Comparison | Leaderboard) -> bool:
 
 
 def has_stages(compared: Comparison | Leaderboard) -> bool:
-    """Whether the table has stages of one training."""
+    """Whether the table has stages of one training, or the checkpoints of several."""
     stages = (number for part in compared.parts for number in stage_numbers([row.result for row in part.rows]))
-    return any(number is not None for number in stages)
+    return any(part.trainings for part in compared.parts) or any(number is not None for number in stages)
 
 
 def all_score_zero(compared: Comparison | Leaderboard) -> bool:

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import csv
 import io
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Leaderboard
+from halo_forge.comparison.settings import differing_sampling, sampling_of
 from halo_forge.comparison.types import Comparison, EffortChange, Pair, Place, Row
 from halo_forge.report.content.absent_text import unscored_models
 from halo_forge.report.content.comparison_text import sentence, verdict
@@ -189,6 +190,9 @@ def to_records(compared: Comparison | Leaderboard) -> list[JSONObject]:
         columns |= {"rank": place and place.rank, "may_be_best": place and place.may_be_best}
         if isinstance(compared, Leaderboard):
             columns |= {"mean_low": place and place.mean.low, "mean_high": place and place.mean.high}
+    for key, values in _sampling_columns(compared):
+        for columns, name in zip(rows, compared.models, strict=True):
+            columns[key] = values.get(name)
     if not compared.absent:
         return rows
 
@@ -199,12 +203,27 @@ def to_records(compared: Comparison | Leaderboard) -> list[JSONObject]:
 
 def to_csv(compared: Comparison | Leaderboard) -> str:
     """A line for each of `to_records`. Unknown values are empty."""
-    rows = to_records(compared)
+    return records_to_csv(to_records(compared))
+
+
+def records_to_csv(rows: Sequence[JSONObject]) -> str:
+    """Dicts with the same keys as CSV, with a line of titles."""
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")
     for line in (rows[0], *(row.values() for row in rows)):  # iterating over a row gives its keys
         writer.writerow(for_csv(value) if isinstance(value, str) else value for value in line)
     return text.getvalue()
+
+
+def _sampling_columns(compared: Comparison | Leaderboard) -> Iterator[tuple[str, JSONObject]]:
+    """Each setting of sampling in which the models differ, with each model's value, unless it has several."""
+    parts = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
+    columns = [[row.result for row in part.rows] for part in parts]
+    for key in dict.fromkeys(key for results in columns for key in differing_sampling(results)):
+        values: dict[str, set[object]] = {}
+        for result in (result for results in columns for result in results):
+            values.setdefault(result.name, set()).add(sampling_of(result).get(key))
+        yield key, {name: own.pop() for name, own in values.items() if len(own) == 1}
 
 
 def _leaderboard_columns(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:

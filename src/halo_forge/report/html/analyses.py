@@ -20,6 +20,7 @@ from halo_forge.report.content.ranking_text import table_order
 from halo_forge.report.content.sections import sections_of
 from halo_forge.report.content.sections.base import ResultSection
 from halo_forge.report.content.sections.episodes import Episodes, endings_section, failure_section
+from halo_forge.report.content.sections.provenance import provenance_section
 from halo_forge.report.content.sections.rates import (
     COMPILE_RATE,
     INTERVAL,
@@ -79,7 +80,7 @@ def _shared_sections(
     row, *others = rows = listed.rows
     if not others:
         sections = sections_of(row.result, rates_of(row), episodes[row.result.name], is_detailed=True)
-        return [*sections.attempts, *sections.breakdowns, *sections.costs]
+        return [*sections.attempts, *sections.breakdowns, *sections.costs, provenance_section(row.result)]
     return [
         tries_section([first_try(row.result) for row in rows]),
         endings_section([row.result for row in rows], [caveat for row in rows for caveat in row.caveats]),

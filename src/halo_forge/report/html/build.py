@@ -145,7 +145,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         models=names,
         sections=list(_stage_sections(comparison)),
         after_samples=analyses(comparison, evidences),
-        settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
+        settings=list(setting_rows([dict(flat_settings(_settings(row.result))) for row in rows])),
     )
     return with_scores(content, comparison) if has_several_results else _with_rates(content, rows[0])
 
@@ -292,6 +292,9 @@ def _running_caveat(result: Result) -> Caveat | None:
 
 
 def _stage_sections(comparison: Comparison) -> Iterator[Section]:
+    if comparison.trainings:
+        yield from _training_sections(comparison)
+        return
     numbers = stage_numbers([row.result for row in comparison.rows])
     numbered = [(number, row) for number, row in zip(numbers, comparison.rows, strict=True) if number is not None]
     rows = [row for _, row in sorted(numbered, key=itemgetter(0))]
@@ -301,6 +304,23 @@ def _stage_sections(comparison: Comparison) -> Iterator[Section]:
     if chart := charts.stages_chart(comparison.measure(), scores):
         note = "In the order of training, with 95% intervals. The table above says which differences are real."
         yield Section("stages", "Stages of training", [chart], note)
+
+
+def _training_sections(comparison: Comparison) -> Iterator[Section]:
+    scores = {row.result.name: row.pass_at_k[comparison.k] for row in comparison.rows}
+    curves = {
+        training: [(step, name, scores[name]) for step, name in steps.items()]
+        for training, steps in comparison.trainings.items()
+    }
+    if chart := charts.trainings_chart(comparison.measure(), list(curves.values())):
+        note = "Step 0 is the starting model. The bars are 95% intervals; the table says which differences are real."
+        legend = [(charts.colour(number), training) for number, training in enumerate(curves)]
+        yield Section("stages", "Trainings", [chart], note, legend=legend)
+
+
+def _settings(result: Result) -> Mapping[str, Any]:
+    """The command's options only repeat the other settings."""
+    return {name: value for name, value in result.run.items() if name != "options"}
 
 
 def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, Sequence[str], bool]]:

@@ -184,6 +184,24 @@ def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
     return _svg(f"{title} after each stage of training", body)
 
 
+def trainings_chart(title: str, curves: Sequence[Sequence[tuple[int, str, Estimate]]]) -> Markup:
+    """A line for each training through the step, name and score of its checkpoints; empty if no score is known."""
+    known = [[point for point in curve if point[2].value is not None] for curve in curves]
+    if not (all_points := [point for curve in known for point in curve]):
+        return Markup("")
+    last = max(1, *(step for step, _, _ in all_points))
+    frame = _Frame(-0.03 * last, last, _axis_maximum(rate for _, _, rate in all_points))
+    body = _axes(frame, [(step, f"{step:,.0f}") for step in _tick_values(last) if step % 1 == 0], "step", title)
+
+    for number, curve in enumerate(known):
+        shift = 5.0 * (number - (len(known) - 1) / 2)  # so that the intervals at one step do not hide each other
+        path = points((frame.x(step) + shift, frame.y(rate.value or 0.0)) for step, _, rate in curve)
+        body.append(element("polyline", points=path, class_=f"curve {colour(number)}"))
+        for step, name, rate in curve:
+            body += _with_interval(frame.x(step) + shift, frame, rate, name, colour(number))
+    return _svg(f"{title} by step, for each training", body)
+
+
 def _shortened(name: str, max_chars: int) -> str:
     if len(name) <= max_chars:
         return name

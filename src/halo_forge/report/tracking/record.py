@@ -37,7 +37,8 @@ _MAX_SETTING_CHARS = 500  # the result file has the full text
 def record_of(result: Result, run_id: str, path: Path) -> TrackerRecord:
     """The tracker record for the result at `path`."""
     file = path.resolve()
-    run = replace(result.run_record, k=None).to_json()  # k only selects the metrics that are shown
+    # k only selects the metrics that are shown, and the others are no settings.
+    run = replace(result.run_record, k=None, date=None, note=None, options=None).to_json()
     settings, metrics = flat_settings({**run, "judged_by": result.judged_by}), metrics_of(result)
     return TrackerRecord(run_id, path.stem, settings, metrics, step=0, file=str(file), folder=str(file.parent))
 
