@@ -56,9 +56,10 @@ def must_match(results: Sequence[Result]) -> list[Setting]:
 
 
 def may_differ(results: Sequence[Result]) -> list[Setting]:
-    """The sampling settings, an agent's settings, and the versions of tools and packages."""
+    """The sampling settings that the names do not show, an agent's settings, and the versions of tools and packages."""
     runs = [result.run_record for result in results]
-    sampling = (name for name in _names(run.sampling.to_json() for run in runs) if name not in _NOT_NOTED)
+    noted = (name for name in _names(run.sampling.to_json() for run in runs) if name not in _NOT_NOTED)
+    sampling = (name for name in noted if not all(f"{name}=" in result.name for result in results))  # as in a sweep
     return [
         *(Setting(_words(name), partial(_of_sampling, name)) for name in sampling),
         *map(_agent_setting, _names(run.agent.to_json() for run in runs)),

@@ -130,8 +130,11 @@ class Cells:
         return True
 
     def _with_note(self, cell: Cell, result: Result) -> Result:
-        """Give a complete result a new note. Its run is not resumed for that, because its server may be down."""
+        """Give a complete result its note. Its run is not resumed for that, because its server may be down."""
         spec = self._specs[cell]
+        has_own = "note" in self._suite.models[cell[0]] | self._suite.benchmarks[cell[1]]
+        if result.run_record.note and not has_own:  # this week's --note must not replace last week's
+            return result
         if spec.note is None or (note := without_home(spec.note) or None) == result.run_record.note:
             return result
         noted, file = result.with_run(replace(result.run_record, note=note)), Path(str(spec.output))

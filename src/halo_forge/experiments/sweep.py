@@ -90,7 +90,9 @@ def _word(value: object) -> str:
 def _labels(values: Sequence[object]) -> dict[object, str]:
     """A distinct short label for each value. Long texts often start alike, so they are shown where they differ."""
     texts = {value: " ".join(value.split()) for value in values if isinstance(value, str) and _word(value) != value}
-    quoted = {value: f'"{excerpt(text, _MAX_TEXT_CHARS, texts.values())}"' for value, text in texts.items()}
+    quoted: dict[object, str] = {
+        value: f'"{excerpt(text, _MAX_TEXT_CHARS, texts.values())}"' for value, text in texts.items()
+    }
     if len(set(quoted.values())) < len(quoted) or not all(map(str.isprintable, quoted.values())):
         quoted = {}
     return {value: quoted.get(value) or _word(value) for value in values}

@@ -112,7 +112,8 @@ def _measure_each(
     """The curve of each training that has one, and the failures. They share ``--max-time`` by their numbers of runs."""
     deadline = Deadline(next(iter(trainings.values())).max_seconds)
     runs_left = sum(len(suite.models) for suite in trainings.values())
-    curves, failures = {}, []
+    curves: dict[str, Comparison] = {}
+    failures: list[str] = []
     for name, suite in trainings.items():
         listener(Note(f"training {name}"))
         own: dict[str, Any] = {"html": None}

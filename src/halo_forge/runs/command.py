@@ -14,7 +14,8 @@ from halo_forge.models.remote.connecting.credentials import without_secret
 
 # These say where and when a run is done, and what is done with it. They decide no answer and no verdict.
 _NOT_REPEATED = (
-    "output", "fresh", "rejudge", "retry_refused", "html", "track", "workers", "cluster", "max_time", "answers", "note",
+    "output", "fresh", "rejudge", "retry_refused", "workers", "cluster", "max_time", "answers",
+    "html", "track", "note", "hardware_metrics", "results_jsonl",
 )  # fmt: skip
 _QUERY_VALUE = re.compile(r"([?&][\w-]+=)[^&#,]+")
 

@@ -51,7 +51,7 @@ def test_repeated_options_give_a_row_for_each_combination(
     assert app.run() == 0
 
     printed = capsys.readouterr()
-    assert 'coder temperature=0.8 system_prompt="Be brief."' in printed.out
+    assert (printed.out.count("coder temperature=0.8"), printed.out.count('system_prompt="Be brief."')) == (2, 2)
     assert "the last --samples applies" in printed.err
     combinations = [(0.2, "Be brief."), (0.2, "Think."), (0.8, "Be brief."), (0.8, "Think.")]
     records = hf.compare("results/ranking").records()
@@ -67,6 +67,7 @@ def test_only_the_settings_that_differ_are_columns(server: TunedModel) -> None:
         ("coder temperature=0.8", "0.8"),
     ]
     assert "top_p" not in records[0]
+    assert not [remark for remark in table.remarks if "temperature" in remark]
 
 
 def test_a_sweep_that_grows_or_shrinks_generates_nothing_twice(server: TunedModel) -> None:
@@ -97,13 +98,14 @@ def test_a_model_whose_name_ends_in_a_setting_is_no_variant() -> None:
     assert [Path(result.path).stem for result in hf.load_results("results/ranking")].count("m") == 1
 
 
-def test_a_complete_run_gets_a_note_without_its_server() -> None:
+def test_a_complete_run_gets_a_note_without_its_server_and_keeps_it() -> None:
     with contextlib.closing(TunedModel()) as server:
         measured(server.url)
     (file,) = (result.path for result in hf.load_results("results/ranking"))
     before = read_json(file)
 
     measured(server.url, note="lr 1e-4")
+    measured(server.url, note="of a later command")
     measured(server.url)
     assert read_json(file) == before | {"run": before["run"] | {"note": "lr 1e-4"}}
 

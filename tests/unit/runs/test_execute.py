@@ -118,6 +118,8 @@ def test_the_result_and_the_identity_record_the_settings() -> None:
         "python": platform.python_version(),
         "platform": platform.platform(),
         "prompts": "p.jsonl",
+        "options": ["--model=scripted:m.jsonl", "--prompts=p.jsonl", "--samples=2", "--seed=3", "--model-name=mine"],
+        "date": settings["date"],
     }
     assert (settings["sampling"]["seed"], list(settings["tools"])) == (3, ["bash"])
     assert list(settings["sandbox"]) == ["tier", "description"]

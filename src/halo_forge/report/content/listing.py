@@ -19,7 +19,7 @@ class Results(list[Result]):
 
     @classmethod
     def by_date(cls, results: Iterable[Result]) -> Self:
-        """The oldest first. Those without a date lead, since earlier releases recorded none."""
+        """The oldest first. Those without a date come before all others."""
         return cls(sorted(results, key=lambda result: result.run_record.date or ""))
 
     def records(self) -> list[JSONObject]:

@@ -37,7 +37,7 @@ from halo_forge.report.content.ranking_summary import (
     practical_lines,
     score_lines,
 )
-from halo_forge.report.content.ranking_text import shows_ranks
+from halo_forge.report.content.ranking_text import has_stages, shows_ranks
 from halo_forge.report.content.resource_text import score_title
 from halo_forge.report.content.sections.rates import rate_section
 from halo_forge.report.html import charts
@@ -172,12 +172,13 @@ def with_scores(content: Content, compared: Comparison | Leaderboard) -> Content
     lines = [
         replace(line, details={title: cell for title, cell in line.details.items() if title in known}) for line in lines
     ]
+    trade_offs = trade_off_sections(compared)
     content = replace(
         content,
         choices=practical_lines(compared),
         scores=lines if any(line.score.rate for line in lines) else (),
         score_titles=("model", score_title(compared)),
-        sections=[*trade_off_sections(compared), *content.sections],
+        sections=[*content.sections, *trade_offs] if has_stages(compared) else [*trade_offs, *content.sections],
     )
     if not shows_ranks(compared):
         return content
@@ -320,7 +321,7 @@ def _training_sections(comparison: Comparison) -> Iterator[Section]:
 
 def _settings(result: Result) -> Mapping[str, Any]:
     """The command's options only repeat the other settings."""
-    return {name: value for name, value in result.run.items() if name != "options"}
+    return replace(result.run_record, options=None).to_json()
 
 
 def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, Sequence[str], bool]]:

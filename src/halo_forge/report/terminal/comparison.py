@@ -234,7 +234,8 @@ def _table(rows: CellTable, titles: Sequence[str]) -> Table:
 def _wrapped_name(name: str) -> str:
     """A long name in lines that end at its separators, so that it need not break inside a word."""
     lines = [""]
-    for part in re.split(r"(?<=[-_/ ])", name):  # "Qwen/Coder-7B" gives "Qwen/", "Coder-", "7B"
+    # "Qwen/Coder-7B" gives "Qwen/", "Coder-" and "7B". A sweep's "top_p=1" stays whole.
+    for part in re.split(r"(?<=[-/ ])|(?<=_)(?!\w*=)", name):
         if lines[-1] and len(lines[-1] + part) > _MAX_NAME_WIDTH:
             lines.append("")
         lines[-1] += part

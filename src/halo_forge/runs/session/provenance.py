@@ -67,11 +67,11 @@ def _stored_run(files: RunFiles) -> RunRecord:
 
 
 def _options(run: RunRecord, spec: RunSpec) -> list[str] | None:
-    """A resumed run may have kept defaults of an earlier release, which a new one has to be given."""
+    """A resumed run keeps its prompts and its token limit, which a new run would not get by default."""
     if (options := spec.command_line()) is None or not run.is_generated:
         return options
-    former_limit = run.sampling.max_tokens if run.max_tokens_origin == "former_default" else None
-    kept = {"prompt_revision": outdated_prompt_revision(run), "max_tokens": former_limit}
+    limit = run.sampling.max_tokens if run.max_tokens_origin == "former_default" else None
+    kept = {"prompt_revision": outdated_prompt_revision(run), "max_tokens": limit}
     return options + as_options({name: value for name, value in kept.items() if value and not getattr(spec, name)})
 
 
