@@ -54,7 +54,7 @@ def requests(server: Server) -> list[str]:
 def untimed(value: Any) -> Any:
     if isinstance(value, dict):
         times = ("times", "latency", "timing", "duration_s", "cpu_s", "wall_s", "per_second", "same_as", "repeats")
-        return {key: untimed(inner) for key, inner in value.items() if key not in times}
+        return {key: untimed(inner) for key, inner in value.items() if key not in (*times, "date")}
     return list(map(untimed, value)) if isinstance(value, list) else value
 
 

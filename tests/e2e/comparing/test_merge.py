@@ -34,7 +34,7 @@ def judged(tmp_path_factory: pytest.TempPathFactory) -> CommandLine:
 
 
 def without_times(result: dict[str, Any]) -> dict[str, Any]:
-    return {**result, "timing": None, "hardware": None}
+    return {**result, "timing": None, "hardware": None, "run": result["run"] | {"date": None}}
 
 
 @pytest.mark.nightly

@@ -84,7 +84,7 @@ def number_of(text: str) -> int:
 
 def without_times(result: dict[str, Any]) -> dict[str, Any]:
     """A result without what another machine may change."""
-    run = {key: value for key, value in result["run"].items() if key not in ("workers", "cluster")}
+    run = {key: value for key, value in result["run"].items() if key not in ("workers", "cluster", "date")}
     return {**result, "run": run, "timing": None}
 
 

@@ -56,7 +56,7 @@ def result(halo: CommandLine, name: str, answer: Answer) -> Any:
     jsonschema.validate(found, schema())
     for key in ("timing", "hardware"):
         del found[key]
-    del found["tokens"]["per_second"]
+    del found["tokens"]["per_second"], found["run"]["date"]
     return found
 
 

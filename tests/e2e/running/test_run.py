@@ -189,7 +189,7 @@ def test_killed_at_random_moments(long_run: CommandLine) -> None:
     assert verdicts(long_run, "x.samples.jsonl") == verdicts(long_run, "whole.samples.jsonl")
     whole, resumed = long_run.json("whole.json"), long_run.json("x.json")
     for result in (whole, resumed):
-        del result["timing"], result["hardware"], result["tokens"]["per_second"]
+        del result["timing"], result["hardware"], result["tokens"]["per_second"], result["run"]["date"]
     assert resumed == whole
 
 

@@ -66,6 +66,7 @@ def run(halo: CommandLine, name: str, *words: str, command: tuple[str, ...] = SC
 def read(halo: CommandLine, name: str) -> Any:
     result = halo.json(f"{name}.json")
     jsonschema.validate(result, schema())
+    result["run"]["date"] = None
     return {**result, "timing": None, "tokens": {**result["tokens"], "per_second": None}}
 
 

@@ -68,11 +68,11 @@ def _stored_run(files: RunFiles) -> RunRecord:
 
 def _options(run: RunRecord, spec: RunSpec) -> list[str] | None:
     """A resumed run keeps its prompts and its token limit, which a new run would not get by default."""
-    if (options := spec.command_line()) is None or not run.is_generated:
-        return options
+    if not run.is_generated:
+        return spec.command_line()
     limit = run.sampling.max_tokens if run.max_tokens_origin == "former_default" else None
     kept = {"prompt_revision": outdated_prompt_revision(run), "max_tokens": limit}
-    return options + as_options({name: value for name, value in kept.items() if value and not getattr(spec, name)})
+    return spec.model_copy(update={name: getattr(spec, name) or value for name, value in kept.items()}).command_line()
 
 
 def _updated_options(run: RunRecord, spec: RunSpec, stored: RunRecord) -> Sequence[str] | None:
