@@ -101,7 +101,7 @@ class JudgingOptions(Options, Judging):
 
 class OutputOptions(Options, Output, StoredAnswers):
     HEADING = "Output"
-    FIRST: ClassVar[tuple[str, ...]] = ("output",)
+    FIRST: ClassVar[tuple[str, ...]] = ("output", "note")
 
     as_json: AsJson = False
     verbose: Verbose = False

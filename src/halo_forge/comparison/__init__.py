@@ -19,7 +19,7 @@ from halo_forge.comparison.types import Absent, Category, Change, Comparison, Di
 
 OFFERED = """
     absent board build causes checks cut_answers decision feedback_gain gate grid interim limited_episodes lost_samples
-    margin odd_runs ranking resources selection statistics types
+    margin odd_runs ranking resources selection settings statistics types
 """
 
 __all__ = [

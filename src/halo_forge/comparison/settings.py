@@ -56,17 +56,30 @@ def must_match(results: Sequence[Result]) -> list[Setting]:
 
 
 def may_differ(results: Sequence[Result]) -> list[Setting]:
-    """The sampling settings, an agent's settings, and the versions of tools and packages."""
+    """The sampling settings that the names do not show, an agent's settings, and the versions of tools and packages."""
     runs = [result.run_record for result in results]
     unnoted = {name for name, one in declared(Sampling, Agent).items() if not one.is_noted}
     unnoted |= {"think_room", "from_model", "left_to_server"}  # a run records these, but they are no settings
-    sampling = (name for name in _names(run.sampling.to_json() for run in runs) if name not in unnoted)
+    noted = (name for name in _names(run.sampling.to_json() for run in runs) if name not in unnoted)
+    sampling = (name for name in noted if not all(f"{name}=" in result.name for result in results))  # as in a sweep
     return [
         *(Setting(_words(name), partial(_of_sampling, name)) for name in sampling),
         *map(_agent_setting, _names(run.agent.to_json() for run in runs)),
         *(Setting(name, partial(_tool, name)) for name in _names(run.tools for run in runs)),
         *(Setting(name, partial(_package, name)) for name in _names(run.packages or {} for run in runs)),
     ]
+
+
+def sampling_of(result: Result) -> dict[str, Any]:
+    """The sampling settings that fit into a table's cell, by their keys in the result."""
+    settings = result.run_record.sampling.to_json()
+    return {name: value for name, value in settings.items() if not isinstance(value, dict | list | tuple)}
+
+
+def differing_sampling(results: Sequence[Result]) -> list[str]:
+    """The keys of `sampling_of` in which the results differ, as far as they record their sampling."""
+    recorded = list(filter(None, map(sampling_of, results)))
+    return [name for name in _names(recorded) if len({settings.get(name) for settings in recorded}) > 1]
 
 
 def _names(groups: Iterable[Iterable[str]]) -> list[str]:

@@ -46,7 +46,7 @@ class Mode(Flag):
 
     PHASES = auto()  # the runs of a training. It applies the other settings itself, or varies them between its runs
     RESUMING = auto()  # files of settings and suggested commands, which apply again whenever a run is resumed
-    REPEATING = auto()  # the command with which a result says how to finish its answers
+    REPEATING = auto()  # the command in a result, which leaves out where and when the run was done
 
 
 class Stale(Flag):

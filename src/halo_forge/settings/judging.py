@@ -53,7 +53,7 @@ class Judging(Verdicts):
     cluster: str | None = setting(
         "Judge on other machines: a Ray cluster's HOST:PORT, auto, or URLs of halo-forge serve.",
         metavar="ADDRESS", role=Role.SERVERS, stale=Stale.NOTHING,
-        not_for=Mode.PREPARE | Mode.FROM_REPO | Mode.STRENGTHEN | Mode.SERVE,  # their work is on this machine
+        not_for=Mode.PREPARE | Mode.FROM_REPO | Mode.STRENGTHEN | Mode.SERVE | Mode.REPEATING,
     )
     sandbox: str = setting(
         "strict (bubblewrap), confined (no namespaces), or auto: the first that works here.",

@@ -28,6 +28,10 @@ class Output:
         flags=("--output", "-o"), metavar="FILE", role=Role.OUTPUT_FILE, shown="results/NAME.json",
         stale=Stale.NOTHING, owner=Owner.SUITE, not_for=Mode.PHASES | Mode.REPEATING,
     )
+    note: str | None = setting(
+        "Keep this note in the result, such as what you have changed.",
+        metavar="TEXT", stale=Stale.NOTHING, not_for=Mode.TRAINING | Mode.REPEATING,  # a training has many results
+    )
     html: PathName | None = setting(
         "Also write a report as one HTML file.",
         metavar="FILE", role=Role.OUTPUT_FILE,
@@ -48,11 +52,12 @@ class Output:
     price_cached: float | None = _price("prompt tokens from a cache")
     price_cache_write: float | None = _price("prompt tokens that are written to a cache", "1.25 times --price-in")
     hardware_metrics: bool = setting(
-        "Measure memory, power and energy. This takes under 1% of one CPU.", default=True, stale=Stale.NOTHING
+        "Measure memory, power and energy. This takes under 1% of one CPU.",
+        default=True, stale=Stale.NOTHING, not_for=Mode.REPEATING,
     )
     results_jsonl: bool = setting(
         "Also write NAME_results.jsonl: each sample with 'result' and 'passed'.",
-        default=False, stale=Stale.RESULT, not_for=_OWN_REPORT,
+        default=False, stale=Stale.RESULT, not_for=_OWN_REPORT | Mode.REPEATING,
     )
     track: Sequence[str] = setting(
         "Log the result to mlflow, wandb, trackio or tensorboard; repeatable.",
