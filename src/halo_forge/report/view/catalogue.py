@@ -42,7 +42,7 @@ class Catalogue:
         self.is_one_run = not os.path.isdir(real)
         self.folder = real.parent if self.is_one_run else real
         self._paths: dict[str, Path] = {}
-        self._former_names: set[str] = set()
+        self._seen_names: set[str] = set()
         self._suite_folders: list[Path] = []
         if not self.is_one_run:
             return
@@ -61,7 +61,7 @@ class Catalogue:
             files = list(islice(self._files(), _MAX_FILES))
             self._suite_folders = [file.parent for file in files if file.name == STATE_FILE]
             results = (path for file in files if file.name != STATE_FILE for path in self._results_in(file))
-            self._former_names.update(self._paths)
+            self._seen_names.update(self._paths)
             self._paths = {self.name_of(path): path for path in results}
         return [name for name, path in self._paths.items() if self._has_only_safe_files(path)]
 
@@ -79,7 +79,7 @@ class Catalogue:
 
     def was_removed(self, name: str) -> bool:
         """Whether a run of this name has been in the folder, and is no longer."""
-        return name in self._former_names and name not in self._paths
+        return name in self._seen_names and name not in self._paths
 
     def suites(self, under: Path) -> list[StoredSuite]:
         """The present state of each suite that `names` has last found in or under a folder."""
