@@ -10,6 +10,7 @@ arrive. docs/internals/servers.md lists the estimates.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import math
 import os
 import threading
@@ -87,7 +88,8 @@ class Spending:
         self._longest_answer, self._quickest_answer_s = 0, math.inf  # of this session
         self._running: set[Booking] = set()
         self._reserved: list[float] = []
-        self._waiting_turns: list[int] = []
+        self._queue: set[tuple[int, int]] = set()  # the places of the requests that wait; the least is next
+        self._arrivals = itertools.count()
         self._refused_at = -math.inf
         self._before_start: list[Charge] = []
         self._record: Callable[[Charge], None] = self._before_start.append
@@ -113,17 +115,19 @@ class Spending:
     async def book(self, booking: Booking, turns: int) -> None:
         """Wait until there is money for a request, and record it. Raises `GenerationStopped` if there never will be.
 
-        The conversation with the most `turns` goes first, so that the last money finishes some of them.
+        The conversation with the most `turns` goes first, so that the last money finishes some of them. Otherwise the
+        requests keep their order, which is the one in which a run that is cut short counts its answers.
         """
         if self.limit is not None and self.limits_requests:
             booking.most_cost = self.cost(booking.usage_with(math.inf))
 
-        self._waiting_turns.append(turns)
+        place = (-turns, next(self._arrivals))
         try:
-            while turns < max(self._waiting_turns) or not self._try_to_book(booking):
+            while not self._try_to_book(booking, place):
                 await asyncio.sleep(_POLL_S)
         finally:
-            self._waiting_turns.remove(turns)
+            with self._lock:
+                self._queue.discard(place)
 
         if self.prices is not None:
             asyncio.get_running_loop().call_later(_LOOK_EVERY_S, self._follow, booking, 0)
@@ -178,9 +182,11 @@ class Spending:
         with self._lock:
             self._reserved.remove(dollars)
 
-    def _try_to_book(self, booking: Booking) -> bool:
+    def _try_to_book(self, booking: Booking, place: tuple[int, int]) -> bool:
         with self._lock:
-            if booking.most_cost and not self._has_money_for(booking):
+            is_next = booking.is_short_test or all(place <= other for other in self._queue)
+            if booking.most_cost and not (is_next and self._has_money_for(booking)):
+                self._queue.add(place)
                 return False
 
             self._record(Charge(booking.id, booking.usage_with(math.inf), is_estimate=True))

@@ -51,6 +51,26 @@ def test_requests_are_reserved_at_their_token_limit_however_short_the_answers_we
     assert asyncio.run(started()) == 2
 
 
+def test_a_new_request_does_not_take_the_money_that_earlier_ones_wait_for() -> None:
+    spending, started = after_short_answers(), []
+
+    async def request(number: int) -> None:
+        await spending.book(booking := Booking(MOST), 1)
+        started.append(number)
+        await asyncio.sleep(0)
+        spending.settle(booking)
+
+    async def worker(first: int) -> None:
+        for number in (first, first + 4):  # its second request comes at the moment when money is free
+            await request(number)
+
+    async def work() -> None:
+        await asyncio.gather(*map(worker, range(4)))
+
+    asyncio.run(work())
+    assert started == list(range(8))
+
+
 @pytest.mark.parametrize(
     ("shown", "stopped_answers", "tokens"), [(0, 0, 36_000), (0, 1, 10 * 300), (500, 0, 2 * 500 + 10 * 300)]
 )
