@@ -69,18 +69,24 @@ class _Observed:
         generated: the counts in its progress.
         working_s: the seconds of each try.
         stopped_by: the error that has ended its generating.
+        outage: how its server fails, unless it has answered since.
     """
 
     has_share: bool = False
     generated: set[int] = field(default_factory=set)
     working_s: dict[int, float] = field(default_factory=dict)
     stopped_by: Exception | None = None
+    outage: str | None = None
 
     def add(self, event: Event) -> None:
         if isinstance(event, Progress):
             self.working_s[event.try_number] = event.elapsed_s or 0.0
             if event.try_number == 1 and event.generated is not None:
+                if self.generated and event.generated not in self.generated:
+                    self.outage = None
                 self.generated.add(event.generated)
+        elif isinstance(event, Note) and event.kind is NoteKind.SERVER_FAILS:
+            self.outage = event.text.rpartition("; ")[0]
         elif isinstance(event, Note) and event.cause is not None:
             self.stopped_by = event.cause
 
@@ -104,6 +110,7 @@ class Cells:
         self._suite, self._specs, self._checked, self._listener, self._cancel = suite, specs, checked, listener, cancel
         self._earlier = EarlierWeights(listener)
         self._models: dict[Cell, SampledModel] = {}
+        self._outages: dict[Cell, str | None] = {}  # at the end of each cell's latest turn
         self._results: dict[Cell, Result] = {}
         self._failures: dict[Cell, str] = {}
         self._totals: dict[Cell, int] = {}  # the samples of each whole run
@@ -155,7 +162,7 @@ class Cells:
 
         model = self._models[cell] = self._models.get(cell) or self._model(cell)
         model.max_cost = remaining_limit(spec, self._suite.max_cost, self._specs.values())
-        self._observed = seen = _Observed()
+        self._observed = seen = _Observed(outage=self._outages.get(cell))  # a turn may end before its first request
         if dollars is not None and (share := self._spent(cell) + dollars) < (model.max_cost or 0):
             model.max_cost, seen.has_share = share, True
 
@@ -167,6 +174,7 @@ class Cells:
             self._fail(cell, str(error))
             return None
 
+        self._outages[cell] = seen.outage
         is_paused = result.ended_at_time_limit or seen.has_spent_share or (answers is not None and not seen.stopped_by)
         self._note_turn(
             cell, result, Status.WAITING if result.total_missing or result.ended_at_time_limit else Status.DONE
@@ -230,7 +238,7 @@ class Cells:
         for cell in self._models.keys() - self._failures.keys():
             result = self._results.get(cell)
             if result is None and self._suite.max_seconds is not None:
-                self._fail(cell, NO_TIME_FOR_A_SCORE)
+                self._fail(cell, self._outages.get(cell) or NO_TIME_FOR_A_SCORE)
             elif result is not None and result.total_unscored:
                 self._fail(cell, _not_judged(result))
             else:

@@ -185,7 +185,7 @@ class _CallerConnection(ParentConnection):
         self._answers: queue.SimpleQueue[str | None] = queue.SimpleQueue()
 
     def emit(self, record: logging.LogRecord) -> None:
-        self.send(Note(self.format(record)))
+        self.send(Note(self.format(record), kind=getattr(record, "note_kind", None)))
 
     def receive_all(self) -> None:
         with contextlib.suppress(EOFError, OSError):

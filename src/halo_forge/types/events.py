@@ -31,6 +31,7 @@ class NoteKind(Enum):
     RESUMING = auto()
     STOPPED_EARLY = auto()
     NEEDS_NEW_RUN = auto()  # it stopped early, and resuming would not help
+    SERVER_FAILS = auto()  # and the run keeps trying
 
 
 @dataclass(frozen=True, slots=True)

@@ -47,8 +47,10 @@ from halo_forge.models.remote.failures import (
 from halo_forge.models.remote.services import SERVICES
 from halo_forge.models.request_pool import EventLoopThread
 from halo_forge.types import JSONObject
+from halo_forge.types.events import NoteKind
 
 _log = logging.getLogger(__name__)
+_AS_SERVER_FAILURE = {"note_kind": NoteKind.SERVER_FAILS}
 
 _EVENTS_BEFORE_TOKENS = 8  # a stream may start with a few events, and then be silent during hidden thinking
 _BUSY_STATUSES = (429, 503, 529)
@@ -219,7 +221,7 @@ class ServerClient:
         """Log a failure, but no further one until the server has answered again."""
         if self._warned_at <= self.last_answer_at:
             self._warned_at = time.monotonic()
-            _log.warning("the server at %s fails (%s); trying again", self.base, error)
+            _log.warning("the server at %s fails (%s); trying again", self.base, error, extra=_AS_SERVER_FAILURE)
 
     async def aclose(self) -> None:
         await self._connections.aclose()
