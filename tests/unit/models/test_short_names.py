@@ -16,6 +16,8 @@ from halo_forge.models.remote.discovery.listed_prices import published_prices
 from halo_forge.models.remote.keys import Recipient, check_keys
 from halo_forge.models.remote.services import SERVICES
 from halo_forge.models.remote.spelling import spelling_advice
+from halo_forge.runs.from_model.opening_notes import announce_shared_keys
+from halo_forge.runs.spec import RunSpec
 from support.servers.local_ollama import Model, Ollama
 
 OPENAI, ANTHROPIC = "https://api.openai.com/v1#m", "https://api.anthropic.com/v1#m"
@@ -141,3 +143,12 @@ def test_a_models_own_entry_wins_over_a_pattern(order: int, monkeypatch: pytest.
         monkeypatch.setenv("OLLAMA_HOST", server.url)
         models = read_suite({"models": ["ollama:a:*", {"model": "ollama:a", "seed": 1}][::order]}).models
     assert models == {"a": {"model": "ollama:a", "seed": 1}, "a:7b": {"model": "ollama:a:7b"}}
+
+
+def test_a_key_in_a_request_field_for_two_servers_is_announced() -> None:
+    fields, notes = {"api_key": "sk-1", "user": "ada"}, []
+    specs = [RunSpec(model=f"http://{host}/v1#m", prompts="demo", request_field=fields) for host in "ab"]
+    announce_shared_keys(specs, notes.append)
+    assert [note.text.partition(" (")[0] for note in notes] == [
+        "WARNING: the key in --request-field goes to several servers: a, b"
+    ]

@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from halo_forge._util.secrets import HIDDEN, secrets_in
 from halo_forge.errors import ModelError, first_few
 from halo_forge.models.remote.connecting.address import Address
 from halo_forge.models.remote.connecting.credentials import Credentials
@@ -16,10 +17,16 @@ _MANUAL = "halo-forge manual servers"
 
 
 class Recipient(NamedTuple):
-    """A server, with the values of ``--header`` that it gets."""
+    """A server, with the values of ``--header`` and ``--request-field`` that it gets."""
 
     address: Address
     headers: Mapping[str, str]
+    fields: Mapping[str, object] | None = None
+
+    @property
+    def field_keys(self) -> list[str]:
+        """The values of the fields whose names say that they are credentials."""
+        return [secret for secret, shown in secrets_in(dict(self.fields or {})).items() if shown == HIDDEN]
 
     @property
     def credentials(self) -> Credentials:
@@ -31,6 +38,8 @@ class Recipient(NamedTuple):
         return None if "authorization" in map(str.lower, self.headers) else self.address.key_variable(os.environ)
 
     def origin_of(self, key: str) -> str:
+        if key in self.field_keys:
+            return "--request-field"
         return self.key_variable if self.key_variable and key == self.credentials.key else "--header"
 
 
@@ -39,7 +48,7 @@ def check_keys(recipients: Iterable[Recipient]) -> list[str]:
     by_key: dict[str, dict[str, Recipient]] = {}
     for recipient in recipients:
         _require_key(recipient)
-        for key in recipient.credentials.keys:
+        for key in (*recipient.credentials.keys, *recipient.field_keys):
             by_key.setdefault(key, {})[recipient.address.server] = recipient
 
     warnings = []

@@ -23,8 +23,13 @@ _LONG_RUN_BYTES = 5e9  # the weights' size times the samples: 50 answers of the 
 
 def announce_shared_keys(specs: Iterable[RunSpec], listener: Listener) -> None:
     """Apply `check_keys` to all runs of a command, before any of them sends a request."""
-    sources = (spec.source_of(str(spec.model)) for spec in specs if not callable(spec.model))
-    for warning in check_keys(recipient for source in sources for recipient in source.recipients):
+    recipients = (
+        recipient._replace(fields=spec.request_field)
+        for spec in specs
+        if not callable(spec.model)
+        for recipient in spec.source_of(str(spec.model)).recipients
+    )
+    for warning in check_keys(recipients):
         listener(Note.warning(warning))
 
 

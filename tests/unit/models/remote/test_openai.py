@@ -338,11 +338,11 @@ def test_one_request_that_always_fails_is_given_up_while_others_go_on() -> None:
     ("refusal", "says"),
     [
         (error(400, "not today"), "not today"),
-        (error(401, "no such key"), "give it a key with --header"),
-        (error(403, "not for you"), "give it a key with --header"),
+        (error(401, "no such key"), "give it a valid key with --header"),
+        (error(403, "not for you"), "give it a valid key with --header"),
         (error(404, "no such model"), "is .*/v1 right, and its model 'tiny'"),
         (error(429, "pay first", "insufficient_quota"), "pay first"),
-        (Act(b"", 307, {"location": "http://elsewhere/v1"}), "moved to http://elsewhere/v1"),
+        (Act(b"", 307, {"location": "http://elsewhere/v1"}), "moved to http://elsewhere/v1; give its new address"),
         (Act(b"<html>\nno\n</html>", 400), "no"),
     ],
 )

@@ -87,7 +87,7 @@ class Address:
     def key_advice(self) -> str:
         """How to give the server a key, or another one."""
         if not self.key_variables:
-            return f"give it a key with {_KEY_HEADER}"
+            return f"give it a valid key with {_KEY_HEADER}"
         variable = self.key_variable(os.environ) or self.key_variables[0]
         return f"set {variable} to a valid key for it, or give one with --header"
 

@@ -353,6 +353,8 @@ def rejection_error(
         advice = f"is {base} right, and its model '{model}'?" if model else f"is {base} right? It usually ends in /v1"
     elif rejected.status == _PAYMENT_REQUIRED:
         advice = "add credit to your account there"
+    elif 300 <= rejected.status < 400:  # a redirect is never followed, because the key would go along
+        advice = "give its new address, if you trust that"
     else:
         advice = "change what it does not take"
     return ModelError(f"the server at {base} refuses: {rejected.message}; {advice}")
