@@ -38,6 +38,10 @@ class ProblemFileError(UserError):
     """A problem set cannot be used as it is: its file is missing, empty or has an invalid line, for example."""
 
 
+class UnknownProblem(ProblemFileError):
+    """A set has no problem with an id that was asked for."""
+
+
 class SampleFileError(UserError):
     """A file of samples cannot be used as it is."""
 

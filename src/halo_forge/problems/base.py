@@ -14,7 +14,7 @@ from datetime import date
 
 from halo_forge._util.counting import counted
 from halo_forge._util.readers.files import Record, Source, reject_nan
-from halo_forge.errors import ProblemFileError, closest, pluralise, quote
+from halo_forge.errors import ProblemFileError, UnknownProblem, closest, pluralise, quote
 from halo_forge.problems.checks.findings import FileFinding, FindingCollector, caveats_of
 from halo_forge.problems.ids import IdIndex, WantedIds, positional_id
 from halo_forge.problems.records.characters import escape_invalid_characters, may_have_invalid_characters
@@ -154,7 +154,7 @@ class ProblemSet:
             suggestion = closest(unknown[0], (problem.id for problem in self.problems))
             others = f", nor {pluralise(len(unknown) - 1, 'other id')}" if unknown[1:] else ""
             advice = "" if suggestion is None else f"; did you mean {quote(suggestion)}?"
-            raise ProblemFileError(f"{self.name} has no problem {quote(unknown[0])}{others}{advice}")
+            raise UnknownProblem(f"{self.name} has no problem {quote(unknown[0])}{others}{advice}")
         if ambiguous_id := next((name for name, matches in matches_by_id.items() if len(matches) > 1), None):
             listed = " or ".join(map(quote, matches_by_id[ambiguous_id][:2]))
             raise ProblemFileError(f"{quote(ambiguous_id)} may be {listed} of {self.name}; write the whole id")

@@ -13,7 +13,7 @@ from itertools import chain
 from typing import Any, ClassVar
 
 from halo_forge._util.privacy import with_home
-from halo_forge.errors import ResultFileError, StoreError, UserError, pluralise, quote_path
+from halo_forge.errors import ResultFileError, StoreError, UnknownProblem, UserError, pluralise, quote_path
 from halo_forge.host import local_path
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.own_files.loaders import refuse_stored_loader
@@ -97,7 +97,10 @@ def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSp
         # These are not validated, because their checks are for sampling.
         counts = {"samples": run.samples, "k": run.k, "metrics": tuple(result.metrics)}
         tries = {"tries": result.max_tries, "feedback": result.feedback} if result.max_tries > 1 else {}
-        yield spec.model_copy(update=counts | tries)
+        try:
+            yield spec.model_copy(update=counts | tries)
+        except UnknownProblem as error:
+            raise UnknownProblem(f"{error} (if you have removed it, repeat the command that made the run)") from None
 
 
 def in_order_of_run(problems: ProblemSet, spec: RunSpec) -> ProblemSet:

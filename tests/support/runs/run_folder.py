@@ -56,3 +56,9 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, shared_self_tests: N
     monkeypatch.chdir(tmp_path)
     write_problems("ab")
     write_answers(a=[RIGHT], b=[RIGHT, WRONG])
+
+
+@pytest.fixture
+def same_function(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Resume a finished run of a function, as that of any other model. A function makes a test's model short."""
+    monkeypatch.setattr("halo_forge.runs.from_model.model_request._asks_function_again", lambda spec: False)

@@ -341,8 +341,8 @@ def test_the_returned_result_hides_the_home_directory_like_its_file(monkeypatch:
     monkeypatch.setenv("HOME", "/home/ada")
     failing = ["```bash\necho /home/ada/x is missing >&2; exit 1\n```"]
     write_answers(a=failing, b=failing)
-    result, _ = run()
-    assert "~/x is missing" in result.model_dump_json()
+    result, _ = run(note="see /home/ada/y")
+    assert "see ~/y" in result.model_dump_json()
     assert "/home/ada" not in result.model_dump_json()
 
 

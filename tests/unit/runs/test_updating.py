@@ -13,12 +13,23 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 import halo_forge as hf
+from halo_forge.cli import NOT_DONE, app
 from halo_forge.errors import StoreError
 from halo_forge.runs.execute import execute
 from halo_forge.runs.updating import update_spec
 from halo_forge.store import files as disk
 from halo_forge.types.events import ignore
-from support.runs.running import RIGHT, WRONG, read_json, refusal, run, write_answers, write_problems
+from support.runs.running import (
+    RIGHT,
+    WRONG,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    write_answers,
+    write_lines,
+    write_problems,
+)
 from support.servers.serving import Act, Body, answer, error, prompt_of, serving
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -107,3 +118,19 @@ def test_its_refusals_advise_only_its_own_options() -> None:
     run()
     write_problems("ab", prompt="Say something else.")
     assert refusal(update, rejudge=True, kind=StoreError).endswith("with --prompts, or measure the model again")
+
+
+def test_an_update_says_what_only_the_command_of_the_run_can_do(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    write_answers(a=[RIGHT], b=[RIGHT])
+    run(samples=1, tries=2)
+    first, second = read_lines("p.jsonl")
+    monkeypatch.setattr("sys.argv", ["halo-forge", "benchmark", "update", "r.json"])
+
+    write_lines("p.jsonl", [first, second | {"cases": [{"expected_output": "other"}]}])
+    assert app.run() == NOT_DONE
+    assert "1 later try needs the model; repeat the command" in capsys.readouterr().err
+
+    write_lines("p.jsonl", [first])
+    assert "if you have removed it, repeat the command" in refusal(update)

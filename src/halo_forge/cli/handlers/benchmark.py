@@ -25,7 +25,7 @@ from halo_forge.cli.terminal import (
 )
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
-from halo_forge.errors import HOW_TO_RESUME, ResultFileError, UserError, quote_path
+from halo_forge.errors import HOW_TO_RESUME, ResultFileError, UserError, pluralise, quote_path
 from halo_forge.experiments.suite_file import read_suite, within
 from halo_forge.host import program
 from halo_forge.models.hardware.cards import check_launcher
@@ -100,8 +100,11 @@ def _update(before: Result, settings: Mapping[str, Any]) -> int:
         after = execute(spec, display, cancel, hint=hint)
 
     old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
-    rest = ", and not complete" if after.missing and not after.is_done else ""
+    rest = ", and not complete" if after.total_missing and not after.is_done else ""
     out().print(f"{quote_path(after.path)}: pass@1 was {old}, and is {new}{rest}", soft_wrap=True)
+    if rest and (later := after.total_missing - after.missing):
+        what = pluralise(later, "later try needs", "later tries need")
+        note(f"note: {what} the model; repeat the command that made the run")
     if after.why_invalid is not None:
         Display(err())(Note.warning(f"{quote_path(after.path)}: {after.why_invalid}"))
     return _exit_status(after)

@@ -18,6 +18,7 @@ from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
 from halo_forge.models.remote.services import TIER_FIELD
 from halo_forge.models.weights.directories import Checkpoint, has_whole_weights
+from halo_forge.problems.ids import is_positional
 from halo_forge.runs.resuming.digests import single_reading_digests, verdict_digest
 from halo_forge.runs.resuming.identity import prompt_hash
 from halo_forge.sandbox.base import comparable_tier
@@ -192,7 +193,12 @@ def _changed(*pairs: _HashPair) -> list[str]:
 
 
 def _of_problems(what: str, ids: list[str]) -> str:
-    return f"{what} of {pluralise(len(ids), 'problem')}, such as '{ids[0]}'"
+    return f"{what} of {pluralise(len(ids), 'problem')}, such as '{ids[0]}'{position_hint(ids)}"
+
+
+def position_hint(ids: Iterable[str]) -> str:
+    """Removing a line moves all later problems to other ids, if the file gives them none."""
+    return "; without an 'id', a problem is known by its place in the file" if all(map(is_positional, ids)) else ""
 
 
 def _generation_differences(*runs: RunRecord) -> list[str]:

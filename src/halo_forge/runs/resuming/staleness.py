@@ -71,7 +71,8 @@ class Staleness:
         redone = []
         if reworded:
             what = pluralise(len(reworded), "problem needs", "problems need")
-            redone.append(f"{what} new answers, because the prompt has changed ({_names(reworded)})")
+            which = _names(reworded) + reuse.position_hint(reworded)
+            redone.append(f"{what} new answers, because the prompt has changed ({which})")
         if rejudged and self.reasons:
             what = "all answers are" if rejudged == self.answered else f"the answers to {_count(rejudged)} are"
             redone.append(f"{what} judged again, because {' and '.join(self.reasons)}")

@@ -39,6 +39,7 @@ def test_progress_counts_the_endings_of_earlier_rounds() -> None:
     assert sum(count for _, count in events.of(Progress)[-1].endings) == 3
 
 
+@pytest.mark.usefixtures("same_function")
 def test_a_higher_step_limit_continues_the_episodes_that_reached_the_old_one() -> None:
     steps = []
 
@@ -72,6 +73,7 @@ def test_a_higher_step_limit_continues_the_episodes_that_reached_the_old_one() -
     assert (second.timing.generation_time or 0) > 0
 
 
+@pytest.mark.usefixtures("same_function")
 def test_a_reopened_episode_that_is_not_asked_for_is_no_part_of_the_times() -> None:
     settings: dict[str, Any] = {"model": lambda messages: "```bash\ntrue\n```", "samples": None}
     run(max_steps=1, **settings)

@@ -34,6 +34,7 @@ from support.runs.running import (
 pytestmark = pytest.mark.usefixtures("folder")
 
 
+@pytest.mark.usefixtures("same_function")
 def test_only_failures_get_another_try_and_see_the_tries_before() -> None:
     write_problems("abc")
     answers = {"a": [RIGHT], "b": [WRONG, RIGHT], "c": [WRONG, NO_CODE, RIGHT]}
@@ -116,6 +117,7 @@ def test_a_later_try_resumes_after_a_failure_of_the_model() -> None:
 
 
 @pytest.mark.parametrize(("file", "answers"), [("r.samples.jsonl", 3), ("r.tries/errors-2.samples.jsonl", 2)])
+@pytest.mark.usefixtures("same_function")
 def test_the_tries_after_a_damaged_one_are_asked_again_with_it(file: str, answers: int) -> None:
     asked = []
 
