@@ -11,23 +11,21 @@ from __future__ import annotations
 
 import difflib
 import os
-import re
 import sys
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import islice
 
-from halo_forge.host import (
-    adding_to_image,
-    container_host,
-    shell_join,
-    shell_program,
-)
+from halo_forge.advice import Option, offer, say
+from halo_forge.host import adding_to_image, container_host, shell_join, shell_program
 
 
 class HaloForgeError(Exception):
-    """Base class of all errors in this module."""
+    """Base class of all errors in this module. Its message is what `halo_forge.advice.say` makes of the arguments."""
+
+    def __init__(self, *pieces: object) -> None:
+        super().__init__(say(*pieces))
 
 
 class UserError(HaloForgeError):
@@ -77,7 +75,7 @@ class ToolchainError(UserError):
     """
 
     def __init__(self, fault: str = "", *, suggests_verifier: bool = False) -> None:
-        super().__init__(f"{fault} or choose another --verifier" if suggests_verifier else fault)
+        super().__init__(fault, offer(" or choose another [[--verifier]]") if suggests_verifier else "")
         self.fault = fault
 
 
@@ -184,26 +182,8 @@ def stop_if_cancelled(cancel: threading.Event | None) -> None:
         raise Cancelled("stopped")
 
 
-_OPTION = re.compile(r"`halo-forge [^`]*`|(?<![\w/-])--([a-z-]+)")  # a whole command keeps its options
-_SAME_COMMAND = "run the same command"
 MISSING_PROMPTS = "--prompts is missing; try --prompts humaneval, or choose a set from `halo-forge data list`"
 HOW_TO_RESUME = "run the same command, without --fresh, to resume"
-
-
-def options_to_keywords(message: str, keywords: Mapping[str, str], resume_hint: str) -> str:
-    """Reword a message for Python. `keywords` maps names such as ``top_p`` to the text that replaces their option."""
-    message = _OPTION.sub(lambda match: keywords.get((match[1] or "").replace("-", "_"), match[0]), message)
-    return message.replace(_SAME_COMMAND, resume_hint)
-
-
-@contextmanager
-def reword_options_in_errors(keywords: Mapping[str, str], resume_hint: str = _SAME_COMMAND) -> Iterator[None]:
-    """Reword the errors of a block with `options_to_keywords`."""
-    try:
-        yield
-    except HaloForgeError as error:
-        error.args = (options_to_keywords(str(error), keywords, resume_hint),)
-        raise
 
 
 @contextmanager
@@ -212,8 +192,7 @@ def os_errors(make_error: Callable[[str], Exception], what: str, advice: str = "
     try:
         yield
     except OSError as error:
-        message = f"{what}: {error.strerror or error}"
-        raise make_error(f"{message}; {advice}" if advice else message) from error
+        raise make_error(say(what, f": {error.strerror or error}", "; " if advice else "", advice)) from error
 
 
 @contextmanager
@@ -222,7 +201,7 @@ def convert_errors(*kinds: type[Exception], to: Callable[[str], Exception], pref
     try:
         yield
     except kinds as error:
-        raise to(f"{prefix}: {error}" if prefix else str(error)) from error
+        raise to(say(prefix, ": " if prefix else "", error)) from error
 
 
 def last_line(output: bytes) -> str:
@@ -328,7 +307,7 @@ def closest(word: str, known: Iterable[str], cutoff: float = 0.6) -> str | None:
 
 def option_of(name: str) -> str:
     """The command-line option for a setting: ``--top-p`` for ``top_p``."""
-    return f"--{name.replace('_', '-')}"
+    return say(Option(name))
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:

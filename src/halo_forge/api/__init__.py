@@ -5,17 +5,19 @@ Each function builds a spec from its arguments and executes it in a child proces
 
 from __future__ import annotations
 
+import inspect
 import os
 import secrets
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Literal, Unpack, overload
+from typing import TYPE_CHECKING, Any, Literal, Unpack, get_args, overload
 
+from halo_forge.advice import Keywords
 from halo_forge.api import signatures
 from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts, SuiteFile, SuiteKeywords
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
-from halo_forge.errors import UserError, first_few, options_to_keywords, quote_path, reword_options_in_errors
+from halo_forge.errors import UserError, first_few, quote_path
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.messages import without_none
@@ -33,7 +35,7 @@ from halo_forge.training.exporting.spec import DataExport, ExportSettings, Expor
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.spec import FullSettings, FullSpec, RaftSettings, RaftSpec, SftSettings, SftSpec
 from halo_forge.types.caveat_kinds import Severity
-from halo_forge.types.events import Event, Finished, Listener, Note
+from halo_forge.types.events import Event, Finished, Listener, Note, with_wording
 from halo_forge.types.plan import DryRun
 
 if TYPE_CHECKING:
@@ -41,7 +43,7 @@ if TYPE_CHECKING:
     from halo_forge.comparison.decision import Decision
     from halo_forge.experiments.suite import SuiteResult
 
-_RESUME_HINT = "make the same call"
+_RESUME_HINT = Keywords.repeat
 
 
 @signatures.like_run(RunSettings)
@@ -132,7 +134,7 @@ def compare(
     for source in sources if baseline is None else [*sources, baseline]:
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"{type(source).__name__} is not a result; give what run or score returned, or its file")
-    with reword_options_in_errors(_KEYWORDS, _RESUME_HINT):
+    with _keywords(inspect.signature(compare).parameters).errors():
         ks, extra_metrics = parse_ks(k), parse_metrics(metrics)
         return comparison.compare(
             sources,
@@ -150,7 +152,7 @@ def compare(
 def _with_one_judge(results: Sequence[Result]) -> list[Result]:
     if not have_different_judges(results):
         return list(results)
-    with _open_listener() as listener:
+    with _open_listener(inspect.signature(compare).parameters) as listener:
         return with_one_judge(results, listener, threading.Event())
 
 
@@ -169,7 +171,7 @@ def decide(
     """
     from halo_forge.experiments import decide as deciding  # imports numpy and scipy
 
-    with _open_listener() as listener:
+    with _open_listener(DecideSettings.model_fields) as listener:
         decide_settings = DecideSettings(**without_none(**settings))  # ``None`` asks for the default
         function = deciding.plan_decision if dry_run else deciding.decide
         return function([baseline, candidate], prompts, decide_settings, listener, threading.Event())
@@ -205,7 +207,7 @@ def suite(
     from halo_forge.experiments.suite import plan_suite, run_suite
     from halo_forge.experiments.suite_file import read_suite
 
-    with _open_listener() as listener:
+    with _open_listener(RunSpec.model_fields) as listener:  # the keys of its file
         loaded_suite = read_suite(file).with_options(
             output=output, html=html, fresh=fresh, rejudge=rejudge, max_cost=max_cost, max_time=max_time
         )
@@ -289,7 +291,7 @@ def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport
 
 def _call_task(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> Any:
     """Validate `fields` as a `spec_type`, and call the function `task` with that spec in a child process."""
-    with _open_listener() as listener:
+    with _open_listener(spec_type.model_fields) as listener:
         return call_in_child(task, spec_type(**without_none(**fields)), listener, threading.Event())
 
 
@@ -297,31 +299,29 @@ def _execute_run(resume_hint: str, dry_run: bool, /, **fields: Any) -> Result | 
     if dry_run:
         plan: DryRun = _call_task("halo_forge.runs.dry_run:dry_run", RunSpec, fields)
         return plan
-    with _open_listener(resume_hint) as listener:
+    with _open_listener(RunSpec.model_fields, resume_hint) as listener:
         return execute_in_child(RunSpec(**without_none(**fields)), listener, threading.Event())
 
 
 @contextmanager
-def _open_listener(resume_hint: str = _RESUME_HINT) -> Iterator[Listener]:
-    """Yield a listener that displays events. Their messages, and the errors of the block, are reworded for Python."""
-    with reword_options_in_errors(_KEYWORDS, _RESUME_HINT), open_display() as display:
+def _open_listener(names: Container[str], resume_hint: str = _RESUME_HINT) -> Iterator[Listener]:
+    """Yield a listener that displays events. They and the block's errors advise a function with these keywords."""
+    wording = _keywords(names, resume_hint)
+    with wording.errors(), open_display() as display:
 
         def listen(event: Event) -> None:
-            match event:
-                case Note(text, alarming):
-                    display(Note(options_to_keywords(text, _KEYWORDS, resume_hint), alarming))
-                case Finished(result):  # show the caveats now, because the caller may only print the score
-                    for line in lines_of(caveats_of(result), result):
-                        listen(Note(str(line), alarming=line.severity is Severity.FAULT))
-                    display(Note(f"result   {result.path}"))
-                case _:
-                    display(event)
+            if isinstance(event, Finished):  # show the caveats now, because the caller may only print the score
+                for line in lines_of(caveats_of(event.result), event.result):
+                    display(Note(str(line), alarming=line.severity is Severity.FAULT))
+                event = Note(f"result   {event.result.path}")
+            display(event)
 
-        yield listen
+        yield with_wording(listen, wording)
 
 
-# How messages name each option in Python: --top-p becomes top_p, and --fresh becomes fresh=True.
-_FIELDS = RunSpec.model_fields | FullSpec.model_fields | SftSpec.model_fields | FromRepoSpec.model_fields
-_FIELDS |= ExportSpec.model_fields
-_KEYWORDS = {name: f"{name}=True" if field.default is False else name for name, field in _FIELDS.items()}
-_KEYWORDS |= {"force": "force=True"} | {name: name for name in ("baseline", "require", "margin", "max_samples")}
+def _keywords(names: Container[str], resume_hint: str = _RESUME_HINT) -> Keywords:
+    specs = (RunSpec, DecideSettings, FullSpec, SftSpec, FromRepoSpec, ExportSpec)
+    types = {name: field.annotation for spec in specs for name, field in spec.model_fields.items()}
+    types |= {"force": bool, "dry_run": bool, "thinking": str}  # --thinking takes on or off
+    flags = {name for name, kind in types.items() if bool in (kind, *get_args(kind))}
+    return Keywords(names, flags, others=types, repeat=resume_hint)

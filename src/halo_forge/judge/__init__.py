@@ -21,7 +21,8 @@ from weakref import WeakSet
 
 from halo_forge._util.processes.child import after_fork
 from halo_forge._util.processes.closing import Closeable
-from halo_forge.errors import UserError, reword_options_in_errors
+from halo_forge.advice import Keywords
+from halo_forge.errors import UserError
 from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.rows import read_row
 from halo_forge.types import Feedback, Language, Limits, Problem, Sample, Turn, Verdict
@@ -35,7 +36,7 @@ OFFERED = """
 
 _END_TIMEOUT_S = 10.0  # how long `close` waits for the judging process before killing it
 # Error messages name these Python keywords instead of the command-line options.
-_KEYWORDS = {name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)}
+_KEYWORDS = Keywords(("workers", "python", "sandbox", *VERDICT_SETTINGS))
 
 
 class Judge(Closeable):
@@ -260,7 +261,7 @@ class _Batch:
     def verdicts(self) -> list[Verdict]:
         """The verdicts in order, with a judge error for each cancelled future."""
         timeout_detail = f"not judged within {self._deadline_s} s"
-        with reword_options_in_errors(_KEYWORDS):
+        with _KEYWORDS.errors():
             return [
                 no_verdict(problem_id, timeout_detail) if future.cancelled() else future.result()
                 for future, problem_id in self.futures.items()

@@ -6,7 +6,8 @@ import os
 from collections.abc import Mapping
 from typing import Any
 
-from halo_forge.errors import require_linux, reword_options_in_errors
+from halo_forge.advice import Keywords
+from halo_forge.errors import require_linux
 from halo_forge.sandbox import workspace
 from halo_forge.sandbox.workspace import File, arguments
 from halo_forge.sandbox.workspace.arguments import PathName, Paths
@@ -38,7 +39,7 @@ class Workspace(workspace.Workspace):
         from halo_forge.verifiers.tools.interpreter import find_interpreter, own_interpreter  # needs Linux
 
         path = None if python is None else arguments.path_name("python", python)
-        with reword_options_in_errors({"python": "python"}):
+        with Keywords(["python"]).errors():
             interpreter = own_interpreter() if path is None else find_interpreter(named_environment(path))
         links = dict.fromkeys(("python", "python3"), interpreter.executable) if python is None else {}
         tools = shell_tools(interpreter)

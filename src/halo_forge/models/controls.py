@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, fields
 from enum import Flag, auto
 from typing import Any
 
-from halo_forge.errors import ModelError, option_of
+from halo_forge.errors import ModelError
 
 
 class Backend(Flag):
@@ -102,7 +102,7 @@ class SamplingControls:
         """Raise `ModelError` if a control is on that `backend` would ignore."""
         for name in self.controls:
             if backend not in CONTROLS[name].backends:
-                raise ModelError(f"{who} has no {option_of(name)}; leave it out")
+                raise ModelError(f"{who} has no [[--{name}]]; [[leave it out]]")
 
 
 CONTROLS: dict[str, Control] = {one.name: one.metadata["control"] for one in fields(SamplingControls)}

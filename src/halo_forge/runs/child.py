@@ -25,6 +25,7 @@ from halo_forge._util.processes.child import Child
 from halo_forge._util.processes.closing import Closeable, on_failure
 from halo_forge._util.processes.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge._util.processes.signals import stop_signals
+from halo_forge.advice import with_advice_of
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
@@ -185,7 +186,8 @@ class _CallerConnection(ParentConnection):
         self._answers: queue.SimpleQueue[str | None] = queue.SimpleQueue()
 
     def emit(self, record: logging.LogRecord) -> None:
-        self.send(Note(self.format(record)))
+        arguments = record.args if isinstance(record.args, tuple) else ()
+        self.send(Note(with_advice_of(self.format(record), record.msg, *arguments)))
 
     def receive_all(self) -> None:
         with contextlib.suppress(EOFError, OSError):

@@ -6,20 +6,18 @@ The teacher's samples are an ordinary run. `halo_forge.training.examples.tokeniz
 from __future__ import annotations
 
 import os
-import re
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any
 
 from halo_forge._util.secrets import without_field_secrets, without_url_secrets
+from halo_forge.advice import Action, Option, Part, Wording, advice_in, say
 from halo_forge.errors import ModelError, UserError, did_you_mean
-from halo_forge.models.base import ReasoningEffort
 from halo_forge.models.controls import CONTROLS
 from halo_forge.models.hardware.cards import GpuChoice
-from halo_forge.models.registry import ENGINES, TORCH_ENGINES, EngineRequest, check_request
+from halo_forge.models.registry import TORCH_ENGINES, EngineRequest, check_request
 from halo_forge.models.remote.connecting.address import as_url
 from halo_forge.models.remote.keys import check_keys
 from halo_forge.runs.fields import several
@@ -38,40 +36,40 @@ _KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "gpus", "concurrency", "request_field", "
 _ONLY_TEACHERS = tuple(name for name in _KEYS if name != "max_cost")  # that option is always for the teacher
 _REPEATABLE = ("engine_option", "request_field", "header")
 _NOT_IN_IDENTITY = ("concurrency", "header", "gpus", "max_cost", *PRICE_SETTINGS)
-_START = r"""(?<![\w'"`-])--"""  # not within a path such as models--owner--model, nor quoted by another program
-# An option that the advice of a run may name, and the space before its value: "--think-budget 8192".
-_VALUE = "|".join((r"-?\d+", r"[\w.-]+(?==)", "on", "off", *get_args(ReasoningEffort), *ENGINES))
-_ADVISED_OPTION = re.compile(rf"{_START}({'|'.join(_ONLY_TEACHERS).replace('_', '-')})(?![\w-])( (?=(?:{_VALUE})\b))?")
-_INHERITED_OPTION = re.compile(rf"{_START}({'|'.join(_SAMPLING).replace('_', '-')})(?![\w-])")
+_RENAMED = {"model": "teacher", "samples": "train_samples"}
 
 
-def for_teacher(advice: str) -> str:
-    """Reword a run's advice for the teacher. The training commands lack its options, or apply them to the student."""
-    advice = advice.replace("leave --prompt-style chat out", "give a chat model, or --prompt-style completion")
-    advice = re.sub("add --sampling model .*", "give one with --temperature", advice)
-    advice = advice.replace("use --samples", "use --train-samples")
-    if re.search("leave (it )?out", advice) and (inherited := _INHERITED_OPTION.search(advice)):
-        advice += f" (with an empty value: --teacher-option {inherited[1]}=)"
-    advice = re.sub(rf"{_START}model(?![\w-])", "--teacher", advice)
-    return _ADVISED_OPTION.sub(lambda option: f"--teacher-option {option[1]}{'=' if option[2] else ''}", advice)
+class _TeacherWording(Wording):
+    """A run's advice for the teacher. The training commands lack its options, or apply them to the student."""
+
+    def has(self, option: Option) -> bool:
+        # The student may have chosen chat prompts, so there is no such option to leave out.
+        return option.name != "sampling" and option != Option("prompt_style", "chat")
+
+    def word(self, part: Option | Action) -> Part:
+        if isinstance(part, Action):
+            return part
+        if part.name not in self.names:
+            return replace(part, name=_RENAMED.get(part.name, part.name))
+        return Option("teacher_option", part.name.replace("_", "-") + ("" if part.value is None else f"={part.value}"))
+
+    def of(self, text: str) -> str:
+        named = list(advice_in(text))
+        inherited = [part.name for part in named if isinstance(part, Option) and part.name in _SAMPLING]
+        if Action.LEAVE_OUT in named and inherited:  # otherwise it gets the student's value
+            text += say(" (with an empty value: ", Option(inherited[0], ""), ")")
+        return super().of(text)
+
+
+TEACHER = _TeacherWording(_ONLY_TEACHERS)
 
 
 def asked_with(style: PromptStyle) -> str:
     """The start of an error message about a teacher that got prompts of this style."""
     if style is PromptStyle.AUTO:
-        return "--teacher"
+        return say("[[--teacher]]")
     remedy = " (without --prompt-style, it gets its own)" if style is PromptStyle.COMPLETION else ""
     return f"--teacher, asked with the student's {style} prompts{remedy}"
-
-
-@contextmanager
-def teacher_errors(kind: type[Exception], prefix: str = "") -> Iterator[None]:
-    """Reword the errors of this kind with `for_teacher`, as ``PREFIX: the message``. They keep their types."""
-    try:
-        yield
-    except kind as error:
-        error.args = (for_teacher(f"{prefix}: {error}" if prefix else str(error)),)
-        raise
 
 
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
@@ -117,7 +115,7 @@ class Teacher:
         """A teacher that is prompted, sampled and judged like the student, except for its own `options`."""
         shared = {name: value for name, value in student.given().items() if name not in _NOT_SHARED}
         settings = {name: value for name, value in (shared | dict(options)).items() if value is not None}
-        with teacher_errors(UserError):
+        with TEACHER.errors(UserError):
             return cls(model, RunSettings(**settings))
 
     def check(self) -> None:
@@ -132,8 +130,8 @@ class Teacher:
             check_request(replace(request, gpus=settings.gpus))
             require_server(settings, source.engine)
         except ModelError as error:
-            reason = for_teacher(str(error))
-            raise ModelError(reason if reason.startswith("--teacher") else f"--teacher: {reason}") from None
+            reason = TEACHER.of(str(error))
+            raise ModelError("" if reason.startswith("--teacher") else "[[--teacher]]: ", reason) from None
 
     def checked_key_variables(self) -> tuple[str, ...]:
         """The variables of its keys. This is no part of `check`, because a teacher that is done needs no key."""

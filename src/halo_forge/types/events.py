@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import TYPE_CHECKING
 
+from halo_forge.advice import Wording, say
 from halo_forge.types import Estimate, Outcome
 from halo_forge.types.episode import Ending, EpisodeProgress
 from halo_forge.types.plan import DryRun
@@ -45,6 +46,9 @@ class Note:
     kind: NoteKind | None = field(default=None, compare=False, repr=False)
     cause: Exception | None = field(default=None, compare=False, repr=False)
 
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "text", say(self.text))
+
     @classmethod
     def warning(cls, sentence: str) -> Note:
         return cls(as_warning(sentence), alarming=True)
@@ -69,7 +73,7 @@ class WarningText(str):
 
 def as_warning(sentence: str) -> str:
     """A sentence with the label that every warning has."""
-    return f"{WARNING_LABEL}: {sentence}"
+    return say(f"{WARNING_LABEL}: ", sentence)
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,6 +203,19 @@ def with_elapsed_time(activity: str, seconds: float) -> str:
 def without_events(listener: Listener, *kinds: type[Event]) -> Listener:
     """Wrap `listener` to drop these events, for a command that shows the plan or the results of all its runs itself."""
     return lambda event: None if isinstance(event, kinds) else listener(event)
+
+
+def with_wording(listener: Listener, wording: Wording) -> Listener:
+    """Wrap `listener` to get notes and caveats in this wording."""
+
+    def listen(event: Event) -> None:
+        if isinstance(event, Note):
+            event = replace(event, text=wording.of(event.text))
+        elif isinstance(event, Finished) and event.result.caveats:
+            event = Finished(event.result.with_caveats(caveat.worded(wording) for caveat in event.result.caveats))
+        listener(event)
+
+    return listen
 
 
 def ignore(event: Event) -> None:

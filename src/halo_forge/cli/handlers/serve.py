@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from halo_forge._util.network import is_loopback
+from halo_forge.advice import Wording
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.serve import ServeOptions
 from halo_forge.cli.terminal import note, stoppable
@@ -32,7 +33,7 @@ _END_TIMEOUT_S = 1  # for open requests, once the server is told to stop
 class _CommandLineEnvironment(Environment):
     """An environment whose errors name options, because its settings come from the command line."""
 
-    _KEYWORDS: ClassVar = {}
+    _KEYWORDS: ClassVar = Wording(())
 
 
 def run_server(options: ServeOptions) -> int:

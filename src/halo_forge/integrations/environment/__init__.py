@@ -19,7 +19,8 @@ from typing import Any, ClassVar, NamedTuple
 from halo_forge._util.processes.child import after_fork
 from halo_forge._util.processes.closing import Closeable, on_failure
 from halo_forge._util.processes.remote import RemoteObject
-from halo_forge.errors import JudgeError, UserError, did_you_mean, quote, require_linux, reword_options_in_errors
+from halo_forge.advice import Keywords, Wording
+from halo_forge.errors import JudgeError, UserError, did_you_mean, quote, require_linux
 from halo_forge.integrations.environment.trl import Agent, TrlRollouts
 from halo_forge.types import JSONObject, Verdict
 from halo_forge.verifiers.config import VERDICT_SETTINGS
@@ -63,10 +64,7 @@ class Environment(Closeable, AbstractAsyncContextManager["Environment"]):
         UserError: a setting is invalid, or the problems can't be judged on this machine.
     """
 
-    _KEYWORDS: ClassVar[Mapping[str, str]] = {
-        **{name: name for name in ("prompts", *SETTINGS)},
-        "allow_in_process": "allow_in_process=True",
-    }
+    _KEYWORDS: ClassVar[Wording] = Keywords(("prompts", "allow_in_process", *SETTINGS), flags=["allow_in_process"])
     # These are not pickled, so a copy starts with the defaults too.
     _remote: RemoteObject | None = None
     _rollouts: TrlRollouts | None = None
@@ -87,7 +85,7 @@ class Environment(Closeable, AbstractAsyncContextManager["Environment"]):
                 raise UserError(f"an environment has no setting {quote(name)}{did_you_mean(name, SETTINGS)}")
         if not isinstance(allow_in_process, bool):
             raise UserError(f"allow_in_process is {allow_in_process!r:.60}; give True or False")
-        with reword_options_in_errors(self._KEYWORDS):
+        with self._KEYWORDS.errors():
             spec = RunSpec.model_validate({"prompts": prompts, "model": "the trainer's", "agent": True, **settings})
             self._opening = (spec, allow_in_process)  # the arguments of `process.open_episodes`
             self._directory = os.getcwd()  # so that a pickled copy resolves relative paths the same way

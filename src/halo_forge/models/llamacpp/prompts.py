@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from halo_forge.advice import offer
 from halo_forge.errors import TemplateRefused
 from halo_forge.host import shell_quote
 from halo_forge.models.base import SamplingSettings
@@ -17,6 +18,7 @@ from halo_forge.models.weights.gguf import GGUFHeader
 from halo_forge.types import PromptStyle
 
 CHATML_TOOLS = Path(__file__).with_name("chatml_tools.jinja")
+OWN_TEMPLATE = "as chat_template.jinja beside the base model's safetensors files"
 
 
 def tool_advice(template: str) -> str:
@@ -25,7 +27,9 @@ def tool_advice(template: str) -> str:
     if asks_for_tagged_calls and "tool_calls" not in template:
         option = shell_quote(f"chat_template={CHATML_TOOLS}")
         return f"its chat template never prints a call, so llama.cpp can't parse one; add --engine-option {option}"
-    return "give it a chat template that handles tools with --engine-option chat_template=FILE"
+    return "give it a chat template that handles tools " + offer(
+        "with [[--engine-option chat_template=FILE]]", otherwise=OWN_TEMPLATE
+    )
 
 
 class GgufPrompts:

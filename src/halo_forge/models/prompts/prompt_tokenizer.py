@@ -9,6 +9,7 @@ from functools import cached_property, partial
 from typing import Any
 
 from halo_forge._util.verbose import show_once
+from halo_forge.advice import offer
 from halo_forge.answers.extract.early_stop import POSSIBLE_END
 from halo_forge.errors import ModelError, TemplateRefused, first_line
 from halo_forge.models.base import SamplingSettings
@@ -36,6 +37,9 @@ _DECODE_CONTEXT = 8  # preceding tokens that may affect how a text's first token
 _ANCHORS = ("\n", "\ue000", "0")  # rarely merged with following text; U+E000 is a private-use character
 _PRIVATE_CHARACTERS = range(0xF0000, 0xFFFFE)
 _MAX_TAG_TOKENS = 32  # enough for any tag that opens the thinking, even if each character is a token
+_USE_COMPLETIONS = offer(
+    "leave [[--prompt-style chat]] out", otherwise="give a chat model, or [[--prompt-style completion]]"
+)
 
 
 class PromptTokenizer:
@@ -68,7 +72,7 @@ class PromptTokenizer:
         self._choice = choose(settings, WITH_TEMPLATE if can_chat else WITHOUT_TEMPLATE, evidence)
         self.style = self._choice.style
         if self.style is PromptStyle.CHAT and not can_chat:
-            raise ModelError(f"{model_name} has no chat template, so it is a base model; leave --prompt-style chat out")
+            raise ModelError(f"{model_name} has no chat template, so it is a base model; ", _USE_COMPLETIONS)
         self.eos_token_ids = frozenset(eos_token_ids | tokenizer_eos | turn_end | self._fim_end_tokens())
         preferred_ids = turn_end if self.style is PromptStyle.CHAT else tokenizer_eos
         self.eos_token_id = min(preferred_ids or self.eos_token_ids, default=None)  # ends an answer in training data

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from halo_forge._util.readers.loader_names import without_function
+from halo_forge.advice import offer
 from halo_forge.errors import UserError
 from halo_forge.problems.registry import SET_FILE
 from halo_forge.runs.from_model.overlay import read_overlay
@@ -96,7 +97,10 @@ def _notes(spec: RunSpec, config: AgentConfig) -> Iterator[str]:
     yield from config.notes
     has_no_temperature = config.temperature is None and "temperature" not in spec.chosen_sampling()
     if spec.agent_config is not None and has_no_temperature and spec.sampling != "model" and not callable(spec.model):
-        yield "it sets no temperature; add --sampling model to use the model's own, as mini-swe-agent does"
+        yield "it sets no temperature; " + offer(
+            "add [[--sampling model]] to use the model's own, as mini-swe-agent does",
+            otherwise="give one with [[--temperature]]",
+        )
     if config.max_cost is None:
         return
     no_effect = f"its cost limit of ${config.max_cost:g} has no effect"

@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from halo_forge.advice import offer
 from halo_forge.answers.opened_thinking import with_marked_thinking
 from halo_forge.errors import OtherWeights, ResultFileError, StoreError
 from halo_forge.problems import ProblemSet
@@ -268,8 +269,8 @@ class Resumption:
         changes = [*self.other_differences, *reuse.text_changes(there, requested, self.staleness.refused)]
         if self._run.has_other_problems:
             can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
-            advice = "; if only the tests in their file changed, --rejudge keeps the texts" if can_rejudge else ""
-            changes.insert(0, f"other problems{advice}")
+            advice = offer("; if only the tests in their file changed, [[--rejudge]] keeps the texts")
+            changes.insert(0, "other problems" + (advice if can_rejudge else ""))
         if not changes:
             return
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.processes.remote import to_picklable_error
+from halo_forge.advice import from_stored
 from halo_forge.errors import (
     HOW_TO_RESUME,
     Cancelled,
@@ -110,7 +111,9 @@ def deliver(
     store.write_result(result_json)
     if not result.unscored and not result.missing:
         store.finish()
+    with_advice = {caveat: caveat for caveat in result.caveats}  # JSON has only their texts
     result = Result.model_validate({**result_json, "path": str(path), "name": result_name(path)})
+    result = result.model_copy(update={"caveats": tuple(with_advice.get(one, one) for one in result.caveats)})
     if result.swe_bench is not None:
         _write_swe_bench_files(result, problems, store, model_names)
     listener(Finished(result))
@@ -128,7 +131,7 @@ def deliver(
         errors = (judged.verdict.detail for _, judged in stored if judged.verdict.score is None)
         reasons = Counter(detail.partition("\n")[0] for detail in errors).most_common()
         for reason, count in reasons[:_MAX_REASONS]:
-            listener(Note(f"not judged, {count}: {reason}"))
+            listener(Note(f"not judged, {count}: " + from_stored(reason)))
         if others := sum(count for _, count in reasons[_MAX_REASONS:]):
             later = f" or {store.files.tries}" if result.total_unscored > result.unscored else ""
             listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}{later}"))

@@ -12,10 +12,12 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
+from halo_forge.advice import Wording
 from halo_forge.errors import JudgeError, ModelError, ToolchainError, UserError, convert_errors
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.prompts import OWN_TEMPLATE
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import AUTO, ENGINES, EXTRAS, ModelSource, engine_names, find_model
 from halo_forge.models.token_limit import ANSWER_TOKENS
@@ -23,7 +25,7 @@ from halo_forge.models.weights.directories import resolve, short_name
 from halo_forge.runs.from_model.agent import program_solver
 from halo_forge.runs.from_model.solvers import choose_solver
 from halo_forge.runs.session.judging import Judging
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.base import Solver
 from halo_forge.solvers.conversation import BASH
 from halo_forge.solvers.program.check import check_program
@@ -39,7 +41,6 @@ from halo_forge.training.split import Split
 from halo_forge.types.events import ignore
 
 _GGUF_FILE_TYPE = "f16"
-_OWN_TEMPLATE = "as chat_template.jinja beside the base model's safetensors files"
 
 
 def with_default_agent[Spec: RaftSettings](spec: Spec, split: Split, stored: StoredDefaults | None) -> Spec:
@@ -92,7 +93,7 @@ def check_engines(plan: Plan) -> None:
         raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {alternative}")
     if LlamaOptions.parse(settings.engine_option).chat_template is not None:
         why = "the model is trained with its own template"
-        raise UserError(f"--engine-option chat_template: {why}; save it {_OWN_TEMPLATE}")
+        raise UserError(f"--engine-option chat_template: {why}; save it {OWN_TEMPLATE}")
     if teachers_engine in EXTRAS:  # the engines that load Hugging Face checkpoints
         advice = f"give a GGUF file or a server, or {alternative}"
         raise ModelError(f"--teacher: engine {teachers_engine} has no tool calls; {advice}")
@@ -116,9 +117,8 @@ def as_gguf(source: ModelSource, tools: LlamaCppTools, folder: Path, model: Path
     file = folder / f"{short_name(model)}.gguf"
     folder.mkdir(exist_ok=True)
     try:
-        Exporter(_GGUF_FILE_TYPE, source, tools).write(model, file)
-        yield file
-    except ModelError as error:  # llama.cpp's advice names an option that `check_engines` refuses
-        raise ModelError(str(error).replace("with --engine-option chat_template=FILE", _OWN_TEMPLATE)) from error
+        with Wording(RunSettings.model_fields.keys() - {"engine_option"}).errors():  # see `check_engines`
+            Exporter(_GGUF_FILE_TYPE, source, tools).write(model, file)
+            yield file
     finally:
         shutil.rmtree(folder, ignore_errors=True)

@@ -68,9 +68,9 @@ from halo_forge.training.raft.merged import was_dropped_since
 from halo_forge.training.raft.phase_specs import ChatTestSpec, PhaseSpec, TrainingRunSpec
 from halo_forge.training.raft.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.raft.rounds import Rounds
-from halo_forge.training.teacher import Teacher, asked_with, for_teacher, teacher_errors
+from halo_forge.training.teacher import TEACHER, Teacher, asked_with
 from halo_forge.types import Feedback, JSONObject, PromptStyle
-from halo_forge.types.events import Counted, Event, Finished, Listener, Note, NoteKind, Waiting, waiting
+from halo_forge.types.events import Counted, Event, Listener, Note, NoteKind, Waiting, waiting, with_wording
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -385,18 +385,9 @@ class PhaseRunner:
         settings["stop_after_code"] = plan.stop_after_code and style is PromptStyle.CHAT
 
         self.process.close()  # the teacher may need the student's memory
-        runner = replace(self, listener=self._tell_of_teacher, process=SamplingProcess())
-        with closing(runner.process), teacher_errors(ModelError, asked_with(style)), teacher_errors(PhaseFailed):
+        runner = replace(self, listener=with_wording(self.listener, TEACHER), process=SamplingProcess())
+        with closing(runner.process), TEACHER.errors(ModelError, asked_with(style)), TEACHER.errors(PhaseFailed):
             runner._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
-
-    def _tell_of_teacher(self, event: Event) -> None:
-        """Pass an event on, with advice that works for the teacher."""
-        if isinstance(event, Note):
-            event = replace(event, text=for_teacher(event.text))
-        elif isinstance(event, Finished):
-            caveats = (replace(caveat, advice=for_teacher(caveat.advice)) for caveat in event.result.caveats)
-            event = Finished(event.result.with_caveats(caveats))
-        self.listener(event)
 
     def _is_done(self, output: Path) -> bool:
         return is_complete(output) and _has_current_ids(output) and not self._needs_rejudging(output)

@@ -55,7 +55,7 @@ from halo_forge.training.raft.trial import check_enough_steps, try_training
 from halo_forge.training.raft.work import TEACHER_PHASE, expected_work, long_example, planned_training
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
-from halo_forge.training.teacher import Teacher, asked_with, for_teacher, teacher_errors
+from halo_forge.training.teacher import TEACHER, Teacher, asked_with
 from halo_forge.types import Problem, PromptStyle
 from halo_forge.types.events import waiting
 from halo_forge.types.plan import Download, DryRun, EnginePlan, PlannedTraining, Precision, RunPlan, TrainingPlan
@@ -164,7 +164,7 @@ def preview(
             return run
         if agent is not None and run.generated < run.samples:
             run = replace(run, episodes=plan_episodes(spec, agent, None, run.samples - run.generated))
-        return replace(run, warnings=tuple(map(for_teacher, run.warnings)))
+        return replace(run, warnings=tuple(map(TEACHER.of, run.warnings)))
 
     shared = plan.settings.given()
 
@@ -307,7 +307,7 @@ def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRu
     if (teacher := setup.unpaid_teacher) is not None:
         style = teacher.prompt_style(style, None if setup.spec.fresh else paths.cycle(1).samples)
         settings = teacher.settings.model_copy(update={"prompt_style": style, "gpus": teacher.gpus(plan.settings.gpus)})
-        with teacher_errors(ModelError, asked_with(style)):
+        with TEACHER.errors(ModelError, asked_with(style)):
             teacher_engine, missing = _plan_engine(plan, settings.source_of(teacher.model), settings, parts.train)
         downloads += missing
     setup.check_steps()

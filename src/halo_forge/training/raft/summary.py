@@ -17,6 +17,7 @@ from statistics import median
 from typing import NamedTuple
 
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import from_stored
 from halo_forge.comparison.build import paired
 from halo_forge.comparison.checks import common_problems, setting_differences
 from halo_forge.comparison.feedback_gain import feedback_gains
@@ -42,7 +43,7 @@ from halo_forge.training.raft.further_tests import FurtherTest, greedy_test, oth
 from halo_forge.training.raft.phases import is_complete, k_values
 from halo_forge.training.raft.plan import SPLITS, CyclePaths, Plan, RunPaths, Sampling
 from halo_forge.training.raft.resume import session_seconds
-from halo_forge.training.teacher import for_teacher
+from halo_forge.training.teacher import TEACHER
 from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
 from halo_forge.types.plan import total
 from halo_forge.types.usage import Usage, total_usage
@@ -259,7 +260,7 @@ def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObjec
     cycles = [_cycle_record(cycle) for cycle in paths.cycles(plan.cycles)]
     if plan.teacher is not None:
         for caveat in cycles[0]["drawn"].get("caveats", ()):
-            caveat["advice"] = for_teacher(caveat["advice"])
+            caveat["advice"] = TEACHER.of(from_stored(caveat["advice"]))
 
     return {
         "model": plan.model,

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
 
+from halo_forge.advice import say
 from halo_forge.models.messages import as_object
 from halo_forge.models.prompts.chat_template import QUESTION
 from halo_forge.models.remote.apis.chat import CHAT
@@ -37,7 +38,11 @@ async def with_tested_effort(client: ServerClient, model: ServedModel, effort: s
     if not is_ignored:
         return model
 
-    _log.warning("the chat template of %s has no reasoning effort, so --reasoning-effort has no effect", model.name)
+    _log.warning(
+        "the chat template of %s has no reasoning effort, so %s has no effect",
+        model.name,
+        say("[[--reasoning-effort]]"),
+    )
     return replace(model, ignored=model.ignored | {"reasoning_effort"})
 
 
