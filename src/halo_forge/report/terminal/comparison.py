@@ -19,6 +19,7 @@ from halo_forge.comparison.gate import GateOutcome
 from halo_forge.comparison.types import Comparison, Pair
 from halo_forge.errors import pluralise
 from halo_forge.report.content.absent_text import NO_SCORE, absent_rows
+from halo_forge.report.content.cause_text import CauseContent, cause_content, needless_hints
 from halo_forge.report.content.caveat_text import CaveatLine, remark_line
 from halo_forge.report.content.cells import Cell, rate_cell
 from halo_forge.report.content.cells import Table as CellTable
@@ -46,8 +47,9 @@ from halo_forge.report.content.resource_text import (
     score_title,
     shown_trade_offs,
 )
+from halo_forge.report.content.sections.causes import stage_section
 from halo_forge.report.escaping import printable
-from halo_forge.report.terminal.result import number_table
+from halo_forge.report.terminal.result import laid_out, number_table
 from halo_forge.report.terminal.review import review_lines
 from halo_forge.report.terminal.sentences import labelled, with_whole_commands
 
@@ -65,14 +67,16 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
     shows_details = is_verbose() or len(comparison.rows) <= 2
     has_pair = shows_differences(comparison) and (shows_details or comparison.gate is not None)
     pair = _pair_to_detail(comparison) if has_pair else None
+    causes = cause_content(comparison, is_detailed=is_verbose())
     return paragraphs(
         gate_texts(comparison) or _heading(comparison),
         _ranking_tables(comparison, console) or _full_table(comparison, console),
         _absent_table(comparison),
         fitted_tables(endings_table(comparison), console),
-        compared_lines(comparison, has_endings=True),
+        compared_lines(comparison, has_endings=True, without=needless_hints(comparison, causes)),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
         [] if pair is None else map(Text, per_problem_lines(pair, is_brief=not is_verbose())),
+        *cause_blocks(causes),
         resource_lines(comparison, console),
         [_category_table(comparison)] if comparison.categories and shows_details else [],
         _warnings(comparison),
@@ -273,6 +277,13 @@ def _sentences(comparison: Comparison) -> Iterator[str]:
             yield rerun_sentence(pair)
     if len(baseline_pairs) > 1:
         yield f"All {len(comparison.pairs)} pairs, with the problems that differ: --format json, or --output FILE"
+
+
+def cause_blocks(causes: CauseContent | None) -> Iterator[Iterable[RenderableType]]:
+    """The tables of the causes of failures: over the stages, and those that have changed."""
+    if causes is not None:
+        yield laid_out(stage_section(causes.stages, causes.problems, is_detailed=is_verbose()))
+        yield laid_out(causes.changes)
 
 
 def _category_table(comparison: Comparison) -> Table:
