@@ -182,8 +182,10 @@ def stop_if_cancelled(cancel: threading.Event | None) -> None:
         raise Cancelled("stopped")
 
 
-MISSING_PROMPTS = "--prompts is missing; try --prompts humaneval, or choose a set from `halo-forge data list`"
-HOW_TO_RESUME = "run the same command, without --fresh, to resume"
+MISSING_PROMPTS = say(
+    "[[--prompts]] is missing; try [[--prompts humaneval]], or choose a set from `halo-forge data list`"
+)
+HOW_TO_RESUME = say("[[run the same command]], without [[--fresh]], to resume")
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from itertools import combinations
 from statistics import fmean
 
 from halo_forge._util.text import natural_sort_key
+from halo_forge.advice import say
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.cut_answers import extremes
 from halo_forge.comparison.effort import with_effort
@@ -103,7 +104,9 @@ def build_comparison(
 def _untested_across_judges(pairs: Sequence[Pair], results: Sequence[Result]) -> tuple[Pair, ...]:
     """The pairs, without the test of any whose difference may come from the judge."""
     by_name = {result.name: result for result in results}
-    why_not = "they come from different revisions of the judge; judge the samples again, or compare with --force"
+    why_not = say(
+        "they come from different revisions of the judge; judge the samples again, or compare with [[--force]]"
+    )
 
     def checked(pair: Pair) -> Pair:
         is_unfair = pair.why_not is None and have_different_judges([by_name[pair.a], by_name[pair.b]])
@@ -153,7 +156,7 @@ def _gate_result(pair: Pair, results: Mapping[str, Result], k: int, rule: Rule, 
         # Mixed revisions have left the pair untested, unless the user has accepted any judge.
         invalid = (one for one in result.caveats if invalidates_score(one.kind) and one.kind != MIXED_REVISIONS)
         if (caveat := next(invalid, None)) is not None:
-            return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=f"in {result.name}, {caveat.what}")
+            return Candidate(pair.a, GateOutcome.UNDECIDED, why_not=say(f"in {result.name}, ", caveat.what))
 
     gaps = list(map(fmean, _grouped_gaps(a, b, ids, k)))
 
@@ -240,7 +243,7 @@ def _with_compared_part(row: Row) -> Row:
     result, reworded = row.result, {}
     if row.samples and row.total != result.total:
         counting = (caveat for caveat in row.caveats if caveat.samples or caveat.problems)
-        reworded = {caveat: replace(caveat, what=f"in its whole run, {caveat.what}") for caveat in counting}
+        reworded = {caveat: replace(caveat, what=say("in its whole run, ", caveat.what)) for caveat in counting}
     if result.beginning is not None:
         own, compared = (counted_part_caveat(result, result.beginning, problems) for problems in (None, row.total))
         reworded[own] = compared

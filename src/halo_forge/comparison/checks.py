@@ -15,6 +15,7 @@ from itertools import combinations
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
+from halo_forge.advice import say
 from halo_forge.comparison.lost_samples import asked_problems, lost_counts
 from halo_forge.comparison.settings import (
     AGENT_PROMPTS,
@@ -259,7 +260,7 @@ def _prompt_revision_warning(results: Sequence[Result]) -> Iterator[str]:
     has_own_prompts = all(result.run_record.agent or result.run_record.protocol for result in results)
     has_thinking_switch = any(result.run_record.model.thinking is not None for result in results)
     if programs_differ or has_thinking_switch or not has_own_prompts:
-        advice = "; a difference may come from the prompts, so measure all with the same --prompt-revision"
+        advice = say("; a difference may come from the prompts, so measure all with the same [[--prompt-revision]]")
         yield from _warning_if_different("measured with different revisions of the prompts", revisions, advice)
 
 
@@ -269,14 +270,14 @@ def _prompt_style_notes(results: Sequence[Result]) -> Iterator[str]:
     yield from _if_different("prompts", styles)
     switches = {result.path: result.run_record.model.thinking for result in results}
     thinking = {path: "on" if is_on else "off" for path, is_on in switches.items() if is_on is not None}
-    advice = "; to leave that out of the difference, give all the same --thinking"
+    advice = say("; to leave that out of the difference, give all the same [[--thinking]]")
     yield from _warning_if_different("measured with and without thinking", thinking, advice)
 
 
 def _stop_after_code_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if only some runs stopped after the first code block, so that their model could not revise it."""
     stops = {result.path: "on" if result.run_record.sampling.stop_after_code else "off" for result in results}
-    yield from _warning_if_different("measured with and without --stop-after-code", stops)
+    yield from _warning_if_different(say("measured with and without [[--stop-after-code]]"), stops)
 
 
 def _agent_warning(results: Sequence[Result]) -> Iterator[str]:
@@ -295,8 +296,10 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     count = min(result.max_tries for result in results)
     has_rates = count > 1 and all(counts_after(result.problems or {}, count) for result in results)
     if can_compare and has_rates and common_problems(results):
-        advice = f"compare these results with --tries {count}"  # a table's other benchmarks may have fewer tries
-        yield f"the verdict is on the first try; for one on the rate after {count}, {advice}"
+        advice = say(
+            f"compare these results with [[--tries {count}]]"
+        )  # a table's other benchmarks may have fewer tries
+        yield say(f"the verdict is on the first try; for one on the rate after {count}, ", advice)
 
 
 def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
@@ -362,7 +365,7 @@ def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
         files_by_key.setdefault(_as_json(value), []).append(path)
     texts = _show(*(values[paths[0]] for paths in files_by_key.values()))
     parts = (f"{text} in {_list_names(paths)}" for text, paths in zip(texts, files_by_key.values(), strict=True))
-    return f"{label}: {', '.join(parts)}"
+    return say(label, f": {', '.join(parts)}")
 
 
 def _list_names(paths: Sequence[str]) -> str:

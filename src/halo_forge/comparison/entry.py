@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import product
 
 from halo_forge._util.readers.files import stem
+from halo_forge.advice import say
 from halo_forge.comparison.absent import as_interim, folder_contents, scored_so_far, with_absent
 from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.build import build_comparison, with_gate
@@ -148,7 +149,7 @@ def leaderboard(
     if base not in models:
         raise _no_such_baseline(base, models)
     if rule is not None and len(models) < 2:
-        raise UserError(f"--require needs a model to hold against {base}; name its results too")
+        raise UserError(f"[[--require]] needs a model to hold against {base}; name its results too")
     cells = dict(zip(cells, results, strict=True))
     columns: dict[str, list[Result]] = {}
     for (model, benchmark), result in sorted(cells.items(), key=lambda cell: models.index(cell[0][0])):
@@ -157,7 +158,7 @@ def leaderboard(
         path = result.path if result.path and not is_repeated else model
         column.append(result.model_copy(update={"name": model, "path": path}))
     objections = {name: obstacles(results, any_token_limit=True) for name, results in columns.items()}
-    forced = [f"{name}: {reason}" for name, reasons in objections.items() for reason in reasons]
+    forced = [say(f"{name}: ", reason) for name, reasons in objections.items() for reason in reasons]
     _raise_unless_forced(forced, [*columns.values()], force=force)
     benchmarks = {}
     for name, results in columns.items():
@@ -181,7 +182,7 @@ def leaderboard(
 
 def _about(benchmarks: Sequence[str], remark: str) -> str:
     subject = ", ".join(benchmarks)
-    return remark.about(subject) if isinstance(remark, WarningText) else f"{subject}: {remark}"
+    return remark.about(subject) if isinstance(remark, WarningText) else say(f"{subject}: ", remark)
 
 
 def _merged_remarks(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
@@ -233,9 +234,11 @@ def _results_and_ks(
     if tries == 1:
         return results, _common_ks(results) if ks is None else ks
     if type(tries) is not int or not 1 <= tries <= MAX_TRIES:
-        raise UserError(f"--tries {tries!r} is out of range; give a whole number from 1 to {MAX_TRIES}")
+        raise UserError(f"[[--tries {tries!r}]] is out of range; give a whole number from 1 to {MAX_TRIES}")
     if metrics or (ks is not None and tuple(ks) != (1,)):
-        raise UserError("--tries compares the share of samples that pass within them; leave --k and --metrics out")
+        raise UserError(
+            "[[--tries]] compares the share of samples that pass within them; leave [[--k]] and [[--metrics]] out"
+        )
     return [AfterTries.of(result, tries) for result in results], (1,)
 
 
@@ -243,8 +246,8 @@ def _raise_unless_forced(reasons: Sequence[str], columns: Sequence[Sequence[Resu
     if reasons and not force:
         listed = join_differences(reasons, _MAX_LISTED_OBSTACLES)
         are_disjoint = all(any(one.problems for one in results) and not common_problems(results) for results in columns)
-        advice = "name results that share problems" if are_disjoint else "--force compares them anyway"
-        raise ResultFileError(f"not comparable: {listed}; {advice}")
+        advice = "name results that share problems" if are_disjoint else say("[[--force]] compares them anyway")
+        raise ResultFileError("not comparable: ", listed, "; ", advice)
 
 
 def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
@@ -256,14 +259,14 @@ def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
 def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
     """Raise an error unless the compared problems have enough samples for the first k, which the test uses."""
     if not ks or min(ks) < 1:
-        raise UserError("--k needs at least one number, and k starts at 1")
+        raise UserError("[[--k]] needs at least one number, and k starts at 1")
     k = ks[0]
     for result, name in product(results, common_problems(results)):
         is_tested = result.unfinished is None or result.beginning is not None
         if result.problems and is_tested and (samples := result.problems[name].n) < k:
             raise ResultFileError(
-                f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, and {quote(name)} has "
-                f"{samples}; put another k first in --k, or use a result with more samples"
+                f"{quote_path(result.path)}: pass@{k} needs {k} samples of every problem, "
+                f"and {quote(name)} has {samples}; put another k first in [[--k]], or use a result with more samples"
             )
 
 
@@ -292,7 +295,7 @@ def _find_baseline(baseline: ResultSource, rows: Sequence[tuple[str, Result]]) -
     for key, candidates in ways:
         found = [*dict.fromkeys(name for name, one in zip(names, candidates, strict=True) if one and one == key)]
         if len(found) > 1:
-            raise UserError(f"--baseline {quote_path(text)}: names several results; choose from {', '.join(found)}")
+            raise UserError(f"[[--baseline {quote_path(text)}]]: names several results; choose from {', '.join(found)}")
         if found:
             return found[0]
     raise _no_such_baseline(text, [*dict.fromkeys(names)])
@@ -301,4 +304,4 @@ def _find_baseline(baseline: ResultSource, rows: Sequence[tuple[str, Result]]) -
 def _no_such_baseline(baseline: str, names: Sequence[str]) -> UserError:
     suggestion = closest(baseline, names)
     advice = f"did you mean {quote_path(suggestion)}?" if suggestion is not None else f"there are {', '.join(names)}"
-    return UserError(f"--baseline {quote_path(baseline)}: not one of these results; {advice}")
+    return UserError(f"[[--baseline {quote_path(baseline)}]]: not one of these results; {advice}")

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 
+from halo_forge.advice import say
 from halo_forge.errors import ResultFileError, pluralise
 from halo_forge.results.failure_facts import failed_tests
 from halo_forge.results.reading.companion_files import files_of_result, scope_of, stored_problems
@@ -48,6 +49,8 @@ def failed_by_all_note(tests: Mapping[str, Sequence[str]]) -> Iterator[str]:
         listed.append(f"{first[:_MAX_NAME_CHARS]}{f' and {len(others)} more' if others else ''} in {task}")
     if listed:
         yield (
-            f"every model failed the same tests in {pluralise(len(tests), 'task')}; check that the prompts ask for "
-            f"what they test: {', '.join(listed)}; --format json lists them all"
+            say(
+                f"every model failed the same tests in {pluralise(len(tests), 'task')}; "
+                f"check that the prompts ask for what they test: {', '.join(listed)}; [[--format]] json lists them all"
+            )
         )

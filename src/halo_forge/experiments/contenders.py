@@ -230,13 +230,13 @@ class StoredResult:
             raise UserError(f"{path} holds totals only, and a paired test needs every problem's counts; give its model")
         shared = [(problem, count) for problem in problems if (count := counts.get(without_home(problem.id)))]
         if not shared:
-            raise UserError(f"{path} has none of these problems; give the --prompts that it was measured on")
+            raise UserError(f"{path} has none of these problems; give the [[--prompts]] that it was measured on")
         for problem, count in shared:
             # A verifier may set its language, or remove its tests.
             if count.hash not in (None, problem.hash, *problem.other_hashes):
                 raise UserError(
-                    f"{path} has another problem under the id {quote(problem.id)}; give the --prompts and the "
-                    "--verifier that it was measured with, or its model"
+                    f"{path} has another problem under the id {quote(problem.id)}; "
+                    "give the [[--prompts]] and the [[--verifier]] that it was measured with, or its model"
                 )
         all_lost = lost_counts(self.whole).keys() - counts.keys()
         judged = [replace(problem, group=count.group or problem.group) for problem, count in shared]

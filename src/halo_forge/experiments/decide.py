@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import say, say_all
 from halo_forge.comparison import margin, side_by_side
 from halo_forge.comparison.build import sample_counts
 from halo_forge.comparison.checks import common_problems, obstacles
@@ -140,7 +141,7 @@ def decide(
     for number, look in enumerate(planned, 1):
         if (sampled_now := _results_at(number, design, settings, deadline, listener)) is None:
             if not evidence:
-                raise TimeIsUp(f"no decision: --max-time is over before the first look; {HOW_TO_RESUME}")
+                raise TimeIsUp("no decision: [[--max-time]] is over before the first look; ", HOW_TO_RESUME)
             # The files get the results of the last whole look again, which takes no model.
             for model in sampled:
                 model.listener = ignore
@@ -271,7 +272,9 @@ def _prepare(
     """Check the settings, make a contender of each model, and plan the looks on the problems that both can have."""
     question = Question.of(settings.require, settings.margin)
     if len(models) != 2:
-        raise UserError(f"a decision is between two models, not {len(models)}; give --model twice, the baseline first")
+        raise UserError(
+            f"a decision is between two models, not {len(models)}; give [[--model]] twice, the baseline first"
+        )
     # Convert `prompts` once for both models, because it may be a one-shot iterator. Each look sets its own `samples`.
     shared: dict[str, Any] = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}
     entries = [
@@ -390,7 +393,7 @@ def _stored_result(model: Any) -> Result | None:
         return None
     results = load_results([path]).results
     if len(results) != 1:
-        raise UserError(f"--model {quote_path(path)} is not the result of a run; give a result, or a model")
+        raise UserError(f"[[--model {quote_path(path)}]] is not the result of a run; give a result, or a model")
     return results[0]
 
 
@@ -449,7 +452,9 @@ def _output_folder(output: str | Path | None, name: str) -> Path:
     folder = Path(output)
     is_file_name = folder.suffix == ".json" and not str(output).endswith("/")
     if output in ("-", "") or ((is_file_name or os.path.exists(folder)) and not os.path.isdir(folder)):
-        raise UserError(f"--output {quote_path(str(output))}: a decision leaves two results; name a folder for them")
+        raise UserError(
+            f"[[--output {quote_path(str(output))}]]: a decision leaves two results; name a folder for them"
+        )
     return folder
 
 
@@ -458,11 +463,17 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     if result.missing:  # they would bias the decision, as in `_check_complete`
         raise EngineError(f"no decision: {path} lacks samples; finish its run, or give its model")
     if other.max_tries > 1:
-        raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
+        raise UserError(
+            f"[[--tries]] needs two models, and {path} is a result; give its model, or use benchmark compare"
+        )
     run = result.run_record
     if run.sampling and other.is_agent != is_agent(result):
-        reason = "single answers; give --no-agent and no agent option" if other.is_agent else "an agent; give --agent"
-        raise UserError(f"{path} was measured with {reason}")
+        reason = (
+            say("single answers; give [[--no-agent]] and no agent option")
+            if other.is_agent
+            else say("an agent; give [[--agent]]")
+        )
+        raise UserError(f"{path} was measured with ", reason)
 
     stored_tokens = run.sampling.max_tokens
     tokens = other.sampling_settings().max_tokens
@@ -471,8 +482,8 @@ def _check_stored_result(result: Result, other: RunSpec) -> None:
     # A default is no reason to cut the other model.
     if other.is_agent or run.max_tokens_origin == "chosen" or tokens < stored_tokens:
         is_default = run.max_tokens_origin == "default"
-        advice = "leave --max-tokens out" if is_default else f"give --max-tokens {stored_tokens}"
-        raise UserError(f"{path} was measured with another token limit; {advice}")
+        advice = say("leave [[--max-tokens]] out") if is_default else say(f"give [[--max-tokens {stored_tokens}]]")
+        raise UserError(f"{path} was measured with another token limit; ", advice)
 
 
 def _check_enough_verdicts(result: Result, problems: Sequence[Problem]) -> None:
@@ -565,7 +576,7 @@ def _check_complete(result: Result) -> None:
     if result.total_missing or expected - result.total_unscored < _MIN_JUDGED_SHARE * expected:
         lacking = result.total_missing + result.total_unscored
         reason = f"{lacking} of {expected} samples of {result.name} have no verdict"
-        raise EngineError(f"no decision: {reason}; {HOW_TO_RESUME}")
+        raise EngineError(f"no decision: {reason}; ", HOW_TO_RESUME)
 
 
 def _check_valid(result: Result) -> None:
@@ -588,4 +599,4 @@ def _comparable_problems(results: Sequence[Result]) -> list[str]:
 
 def _check_comparable(results: Sequence[Result]) -> None:
     if reasons := obstacles(results):
-        raise UserError(f"not comparable: {'; '.join(reasons)}; give the options of the result that exists")
+        raise UserError("not comparable: ", say_all("; ", reasons), "; give the options of the result that exists")

@@ -7,7 +7,8 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import model_validator
 
-from halo_forge.errors import UserError, option_of
+from halo_forge.advice import say
+from halo_forge.errors import UserError
 from halo_forge.runs.fields import between, parsed_by, several
 from halo_forge.runs.spec import PRICE_SETTINGS, RunSettings, ScoreSettings
 
@@ -31,10 +32,10 @@ class DecideSettings(RunSettings, frozen=True):
     @model_validator(mode="after")
     def _consistent_for_decide(self) -> Self:
         if name := self._first_given(NOT_FOR_DECIDE):
-            advice = "give --max-samples" if name == "samples" else "leave it out"
-            raise UserError(f"{option_of(name)} is for a single run; {advice}")
+            advice = say("give [[--max-samples]]") if name == "samples" else "leave it out"
+            raise UserError(f"[[--{name}]] is for a single run; ", advice)
         if len(self.model_name) not in (0, 2):
-            raise UserError("--model-name is for both models; give two names, the baseline's first")
+            raise UserError("[[--model-name]] is for both models; give two names, the baseline's first")
         for number in range(2):
             ScoreSettings(**self.prices_for(number))
         return self
@@ -51,7 +52,7 @@ class DecideSettings(RunSettings, frozen=True):
         for name in PRICE_SETTINGS:
             values = given if isinstance(given := getattr(self, name), Sequence) else [given]
             if len(values) not in (1, 2):
-                raise UserError(f"{option_of(name)}: give one price for both models, or two, the baseline's first")
+                raise UserError(f"[[--{name}]]: give one price for both models, or two, the baseline's first")
             prices[name] = values[number % len(values)]
         return prices
 
@@ -60,7 +61,7 @@ class DecideSettings(RunSettings, frozen=True):
         shared = {name: value for name, value in self.header.items() if ":" not in name}
         if shared and len(set(servers) - {None}) > 1:
             name = next(iter(shared))
-            raise UserError(f"--header {name}: the models have different servers; write 1:{name}=… or 2:{name}=…")
+            raise UserError(f"[[--header {name}]]: the models have different servers; write 1:{name}=… or 2:{name}=…")
         return [
             (shared if server or not any(servers) else {})
             | {name[2:]: value for name, value in self.header.items() if name.startswith(f"{number}:")}

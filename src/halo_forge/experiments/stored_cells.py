@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import say
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.errors import ResultFileError
 from halo_forge.models.remote.connecting.address import Address
@@ -76,7 +77,7 @@ class CellReader:
             return StoredCell(other_weights=other_weights)
 
         # The models take turns at one server, which now has another of them. An unfinished run is refused.
-        remark = "; its server has other weights now, so add --fresh if they are meant for this model"
+        remark = say("; its server has other weights now, so add [[--fresh]] if they are meant for this model")
         if result is not None:
             return StoredCell(result, has_other_revision(result) and request.files.samples.exists(), remark=remark)
         if is_finished(request.output) and request.files.samples.exists():
@@ -132,7 +133,7 @@ class CellReader:
 
 def _kept(result: Result, request: ModelRequest) -> StoredCell:
     is_unchecked = request.source.address is not None and not request.stored_run().model.fingerprint
-    remark = "; if its server has other weights now, add --fresh" if is_unchecked else ""
+    remark = say("; if its server has other weights now, add [[--fresh]]") if is_unchecked else ""
     return StoredCell(result, has_other_revision(result) and request.files.samples.exists(), remark=remark)
 
 

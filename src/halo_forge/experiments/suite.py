@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.comparison import Leaderboard, leaderboard
 from halo_forge.comparison.absent import with_absent
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
@@ -101,10 +102,14 @@ def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former:
         log.update(has_ended=True)
 
     if not results:
-        advice = "fix the causes above, and run the same command again" if failures else "its shard has no problem left"
+        advice = (
+            say("fix the causes above, and [[run the same command]] again")
+            if failures
+            else "its shard has no problem left"
+        )
         if failures and set(failures.values()) == {NO_TIME_FOR_A_SCORE}:
-            advice = "the same command adds as much time again, and a lower --concurrency gives a score sooner"
-        raise SuiteFailed(f"no run of the suite has a result; {advice}")
+            advice = say("the same command adds as much time again, and a lower [[--concurrency]] gives a score sooner")
+        raise SuiteFailed("no run of the suite has a result; ", advice)
     table = _table(_by_row_name(suite, results), [specs[cell] for cell in results])
     failed = (f"{title_of(*cell)} failed: {why}" for cell, why in failures.items())
     empty = (f"{title_of(*cell)}: its shard has no problem left" for cell in specs if cell not in results | failures)
@@ -123,7 +128,7 @@ def _first_states(suite: Suite, specs: Mapping[Cell, RunSpec]) -> dict[Cell, Cel
 def _started_over(suite: Suite, specs: Mapping[Cell, RunSpec], former: Sequence[Path]) -> dict[Cell, RunSpec]:
     """Apply ``--fresh`` to all runs at once, since a suite that stops is resumed without it."""
     if any(is_locked(RunFiles.of(Path(str(spec.output))).run) for spec in specs.values()):
-        raise ResultFileError(f"another process is writing {suite.folder}; wait for it or choose another --output")
+        raise ResultFileError(f"another process is writing {suite.folder}; wait for it or choose another [[--output]]")
     started_over = {cell: start_over(spec) for cell, spec in specs.items()}
     for output in (output for result_file in former for output in run_outputs(result_file)):
         set_aside(output.path)

@@ -19,6 +19,7 @@ from pydantic import TypeAdapter, ValidationError
 from halo_forge._util.readers.files import read_toml, stem
 from halo_forge._util.readers.loader_names import without_function
 from halo_forge._util.secrets import without_url_secrets
+from halo_forge.advice import say
 from halo_forge.errors import MISSING_PROMPTS, UserError, did_you_mean, quote, quote_path
 from halo_forge.experiments.model_patterns import matching_models
 from halo_forge.host import local_path
@@ -78,7 +79,7 @@ class Suite:
     def folder(self) -> Path:
         """Where the results of the suite are."""
         if (output := self.shared.get("output")) in ("", "-"):
-            raise UserError(f"--output '{output}' names no folder; try --output results/x")
+            raise UserError(f"[[--output '{output}']] names no folder; try [[--output results/x]]")
         return Path(output or Path("results", safe_name(Path(self.origin).stem)))
 
     @property
@@ -175,12 +176,14 @@ def _selected_entry(entries: _Entries, key: str, command_line: Mapping[str, Any]
         return str(given)
     names = [name for name, entry in entries.items() if given in (None, entry[key])]
     if len(names) > 1:
-        raise UserError(f"the file has several: {', '.join(names)}; choose one with --{key}, or run benchmark suite")
+        raise UserError(
+            f"the file has several: {', '.join(names)}; choose one with [[--{key}]], or run benchmark suite"
+        )
     for name, entry in entries.items():  # to select it by another spelling would move the command's stored run
         paths = {os.path.abspath(str(value).removeprefix(SCRIPTED).removeprefix("@")) for value in (given, entry[key])}
         if not names and len(paths) == 1:
-            advice = f"to use them, give --{key} {name!r}"
-            listener(Note.warning(f"the settings of the entry {name!r} are not used; {advice}"))
+            advice = say(f"to use them, give [[--{key} {name!r}]]")
+            listener(Note.warning(say(f"the settings of the entry {name!r} are not used; ", advice)))
     return next(iter(names), None)
 
 
@@ -211,7 +214,7 @@ def within(location: str) -> Iterator[None]:
     try:
         yield
     except UserError as error:
-        raise type(error)(f"{location}: {error}" if location else str(error)) from None
+        raise type(error)(say(location, ": ", error) if location else str(error)) from None
 
 
 def read_settings(path: str, keys: Collection[str], manual: str) -> dict[str, Any]:
@@ -246,14 +249,14 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any], *, origin: st
 def suite_of(models: Sequence[str], prompts: Sequence[str], settings: Mapping[str, Any]) -> Suite:
     """The suite of a command line. Its folder is always the same, so that a further model joins the earlier ones."""
     if not models:
-        raise UserError("give a suite's file, or its models, such as --model 'ollama:*' --prompts humaneval")
+        raise UserError("give a suite's file, or its models, such as [[--model 'ollama:*']] [[--prompts humaneval]]")
     if not prompts:
         raise UserError(MISSING_PROMPTS)
 
     suite = Suite("", {"output": _COMMAND_LINE_FOLDER, **settings}, models={}, benchmarks={})
     advice = "give them names in a suite's file"
     for value in dict.fromkeys(prompts):
-        with within(f"--prompts {value}"):
+        with within(say(f"[[--prompts {value}]]")):
             _add_entry(suite.benchmarks, _name_of({"prompts": value}, "prompts"), {"prompts": value}, advice)
 
     for model in (match for typed in models for match in matching_models({**settings, "model": typed}) or [typed]):
@@ -263,7 +266,7 @@ def suite_of(models: Sequence[str], prompts: Sequence[str], settings: Mapping[st
         has_service = service_of(short_name, engine, os.environ) is not None and not short_name.endswith(":")
         name = short_name if has_service else _name_of(entry, "model", engine)
         if name not in suite.models or not (has_service or suite.models[name] == entry):
-            with within(f"--model {without_url_secrets(_URL_SECRETS.sub('', model))}"):
+            with within(say(f"[[--model {without_url_secrets(_URL_SECRETS.sub('', model))}]]")):
                 _add_entry(suite.models, name, entry, advice)
     return _with_free_local_models(suite)
 
@@ -290,7 +293,7 @@ def _parse_table(
         if name not in known:
             raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*known, *other_keys])}")
         if name in _COMMAND_LINE_ONLY:
-            raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
+            raise UserError(f"{name} would apply whenever the run is resumed; give [[--{name}]] when you need it")
         if name not in allowed:
             owners = dict.fromkeys((*_SUITE_KEYS, "max_time"), "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")

@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge.errors import ModelError, option_of
+from halo_forge.errors import ModelError
 from halo_forge.models.base import OFF_VALUES, SamplingSettings
 from halo_forge.models.registry import ModelSource
 from halo_forge.models.weights.directories import Checkpoint, resolve
@@ -38,8 +38,8 @@ def with_model_sampling(source: ModelSource, settings: SamplingSettings, chosen:
         return replace(settings, left_to_server=names)
     if all(values.get(name) is None for name in _NEUTRAL_VALUES):
         raise ModelError(
-            f"--sampling model: {source.name} comes without sampling settings; leave the option out, and give those of "
-            "its model card, such as --temperature and --top-p"
+            f"[[--sampling model]]: {source.name} comes without sampling settings; "
+            "leave the option out, and give those of its model card, such as [[--temperature]] and [[--top-p]]"
         )
     model_values: dict[str, Any] = {name: _validate_setting(name, values.get(name), source.name) for name in names}
     return replace(settings, **model_values, from_model=names)
@@ -85,5 +85,5 @@ def _validate_setting(name: str, value: object, model: str) -> float:
         return _NEUTRAL_VALUES[name]
     lowest = _MINIMUMS.get(name, 0)
     if isinstance(value, bool) or not isinstance(value, int | float) or not lowest <= value <= _MAXIMUMS.get(name, 1e9):
-        raise ModelError(f"--sampling model: {model} has a {name} of {value!r}; give {option_of(name)}")
+        raise ModelError(f"[[--sampling model]]: {model} has a {name} of {value!r}; give [[--{name}]]")
     return int(value) if name == "top_k" else float(f"{value:.6g}")  # llama.cpp stores 0.95 as 0.949999988

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple, cast
 
+from halo_forge.advice import say
 from halo_forge.models.base import Engine, LoadsModel, Placement, Sampler, SamplingSettings, SizesCache
 from halo_forge.models.local import EngineWrapper, LocalEngine
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
@@ -71,7 +72,7 @@ def _fixed_part(request: EngineRequest) -> EngineRequest:
     """A request without the settings that reach an engine with each prompt, and without how the engine was chosen."""
     settings = replace(request.settings, temperature=0, seed=0, stop_after_code=False, system_prompt=None, stop=())
     if settings.tries is not None:  # to an engine, tries only mean chat prompts
-        settings = replace(settings, tries=None, needs_chat="--tries")
+        settings = replace(settings, tries=None, needs_chat=say("[[--tries]]"))
     source = replace(request.source, engine="", why="", otherwise=None)
     return replace(request, source=source, settings=settings, chosen={})
 

@@ -84,7 +84,9 @@ class ScriptedSampler:
         latest_first = ((problem.id, number) for number in range(current_try, 0, -1))
         lines = next((self._lines[key] for key in latest_first if key in self._lines), None)
         if lines is None:
-            raise NeedsNewRun(f"the script has no answer for problem '{problem.id}'; add one and start over (--fresh)")
+            raise NeedsNewRun(
+                f"the script has no answer for problem '{problem.id}'; add one and start over ([[--fresh]])"
+            )
         line = lines[index % len(lines)]
         counts = {key: line.get(key) for key in _TOKEN_COUNT_KEYS}
         return Sample(

@@ -225,7 +225,7 @@ class Spending:
             f"${usd:,.2f}" if usd >= 1 else f"${round(usd, 4):g}" for usd in (self.spent.total, self.spent.estimated)
         )
         part = f", of which {estimated} is estimated for requests without counts" if self.spent.estimated else ""
-        return OutOfMoney(f"the spending limit is reached, after {total} for this run{part}; raise --max-cost")
+        return OutOfMoney(f"the spending limit is reached, after {total} for this run{part}; raise [[--max-cost]]")
 
 
 def spending_of(engine: object) -> Spending | None:

@@ -14,6 +14,7 @@ from datetime import date
 
 from halo_forge._util.counting import counted
 from halo_forge._util.readers.files import Record, Source, reject_nan
+from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, closest, pluralise, quote
 from halo_forge.problems.checks.findings import FileFinding, FindingCollector, caveats_of
 from halo_forge.problems.ids import IdIndex, WantedIds, positional_id
@@ -269,7 +270,9 @@ def build_set(
 
     full_set = builder.problem_set(name, origin, form.limits)
     if full_set.dates and selection.shuffle is None and len(builder.chosen) == selection.limit:
-        note = "--limit takes the first problems, which come from only a few contests; --shuffle 0 draws from all"
+        note = say(
+            "[[--limit]] takes the first problems, which come from only a few contests; [[--shuffle 0]] draws from all"
+        )
         full_set = replace(full_set, notes=(*full_set.notes, note))
     by_position = dict(zip(builder.problems, full_set.problems, strict=True))
     return full_set.keeping(tuple(by_position[position] for position in selector.ordered(builder.chosen)))
@@ -347,8 +350,10 @@ class _SetBuilder:
         if (is_repeated or problem.id in self.places) and form.repeats_ids:
             problem = replace(problem, id=f"{problem.id}@{record.number}")
         if (other := self.places.get(problem.id)) is not None:
-            advice = "make it unique" if form.is_exact else "make it unique, or number the problems with --key id="
-            raise self._source.invalid(f"the id {quote(problem.id)} is that of {other} too; {advice}", record)
+            advice = (
+                "make it unique" if form.is_exact else say("make it unique, or number the problems with [[--key id=]]")
+            )
+            raise self._source.invalid(say(f"the id {quote(problem.id)} is that of {other} too; ", advice), record)
         self.places[problem.id] = record.place
         self.problems[position] = self._spill.store(problem) if spills else problem
         self._bytes_read += max(0, size_of_tests(problem) - record.size)  # the tests may have been compressed

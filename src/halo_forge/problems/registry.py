@@ -21,6 +21,7 @@ from typing import Any
 
 from halo_forge._util.readers.files import Record, Source, is_of_a_run, open_file, read_records, stem
 from halo_forge._util.readers.loader_names import is_loader, without_function
+from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, UserError, convert_errors, quote, quote_path
 from halo_forge.problems import exercism, jsonl, kattis, rows
 from halo_forge.problems.base import Format, ProblemSet, UnreadableRows, build_set
@@ -328,8 +329,8 @@ def _with_keys(records: Iterator[Record], keys: Keys, source: Source) -> Iterato
     start = list(itertools.islice(records, _ROWS_WITH_EACH_KEY))
     for name, given in keys.sources:
         if given and all(name.partition(".")[0] not in keys.applied_to(record.data) for record in start):
-            what = "no key 'cases'; add --key cases=KEY" if "." in name else f"no row has {quote(given)}"
-            raise source.invalid(f"--key {name}: {what}; the file has the keys {keys_of(start[0].data)}")
+            what = say("no key 'cases'; add [[--key cases=KEY]]") if "." in name else f"no row has {quote(given)}"
+            raise source.invalid(say(f"[[--key {name}]]: ", what, f"; the file has the keys {keys_of(start[0].data)}"))
     for record in itertools.chain(start, records):
         yield replace(record, data=rows.with_keys(record.data, keys))
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, date, datetime
 
 from halo_forge._util.readers.files import Record, Source
+from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems.records.keys import NO_KEYS, Keys
 
@@ -47,7 +48,7 @@ class Selection:
         if self.limit is not None and self.limit < 1:
             raise ProblemFileError(f"a limit of {self.limit} leaves no problem; give 1 or more")
         if self.since is not None and self.until is not None and self.since > self.until:
-            raise ProblemFileError(f"--since {self.since} is after --until {self.until}; exchange them")
+            raise ProblemFileError(f"[[--since {self.since}]] is after [[--until {self.until}]]; exchange them")
 
     @property
     def reads_all(self) -> bool:
@@ -68,8 +69,8 @@ class Selection:
     @classmethod
     def of(cls, limit: int | None, since: str | None, until: str | None, shuffle: int | None) -> Selection:
         """Build a selection from the user's options. A date may be a day or a whole month."""
-        first = None if since is None else _parse_date_range("--since", since)[0]
-        last = None if until is None else _parse_date_range("--until", until)[1]
+        first = None if since is None else _parse_date_range(say("[[--since]]"), since)[0]
+        last = None if until is None else _parse_date_range(say("[[--until]]"), until)[1]
         return cls(limit, first, last, shuffle)
 
 
@@ -87,7 +88,7 @@ def _parse_date_range(option: str, text: str) -> tuple[date, date]:
                 return day, day
             _, days_in_month = calendar.monthrange(year, month)
             return date(year, month, 1), date(year, month, days_in_month)
-    raise ProblemFileError(f"{option} {quote(text)} is not a date; write a day such as 2025-01-31, or a month: 2025-01")
+    raise ProblemFileError(option, f" {quote(text)} is not a date; write a day such as 2025-01-31, or a month: 2025-01")
 
 
 class Selector:
@@ -153,7 +154,9 @@ class Selector:
         data = {} if record is None else record.data
         key = next((key for key in DATE_KEYS if data.get(key) is not None), None)
         if key is None:
-            raise self._source.invalid(f"no date in {DATE_KEYS[0]!r}; leave --since and --until out", record)
+            raise self._source.invalid(
+                say(f"no date in {DATE_KEYS[0]!r}; leave [[--since]] and [[--until]] out"), record
+            )
         value = data[key]
         try:
             if isinstance(value, int | float):

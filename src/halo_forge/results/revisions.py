@@ -14,6 +14,7 @@ from contextlib import suppress
 
 from halo_forge._util.privacy import with_home
 from halo_forge._util.readers.loader_names import is_loader, without_function
+from halo_forge.advice import say
 from halo_forge.errors import option_of
 from halo_forge.host import shell_join
 from halo_forge.results.schema import Result
@@ -167,6 +168,6 @@ def judging_options(result: Result) -> Iterator[str]:
         if isinstance(value, bool):
             yield option_of(name if value else f"no_{name}")
         elif isinstance(value, list):  # with "=", because flags start with a hyphen
-            yield f"{option_of(name)}={shlex.join(with_home(str(item)) for item in value)}"
+            yield say(option_of(name), f"={shlex.join(with_home(str(item)) for item in value)}")
         elif value is not None:
             yield from (option_of(name), str(value))

@@ -62,7 +62,7 @@ class AfterTries(Result):
         if result.max_tries == 1 or result.problems is None:  # its own command may not accept --tries
             raise ResultFileError(f"{path} has only first tries; name a result of benchmark run --tries {tries}")
         if (stored := result.max_tries) < tries:
-            raise ResultFileError(f"{path} has {stored} tries a sample; measure it again with --tries {tries}")
+            raise ResultFileError(f"{path} has {stored} tries a sample; measure it again with [[--tries {tries}]]")
         if (counts := counts_after(result.problems, tries)) is None:
             raise ResultFileError(f"{path} has a later try without any verdict; let its run finish, or resume it")
         included_tries = [try_ for number, try_ in result.all_tries.items() if number <= tries]

@@ -6,6 +6,7 @@ import threading
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from halo_forge.advice import say
 from halo_forge.errors import Cancelled, HaloForgeError, quote_path
 from halo_forge.results.revisions import describe_judges, has_other_revision
 from halo_forge.results.schema import Result
@@ -40,6 +41,6 @@ def updated(
     except Cancelled:
         raise
     except HaloForgeError as error:
-        listener(Note(f"note: {quote_path(result.path)} was not judged again: {error}"))
+        listener(Note(say(f"note: {quote_path(result.path)} was not judged again: ", error)))
         return result
     return after.model_copy(update={"path": result.path, "name": result.name})

@@ -12,6 +12,7 @@ from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import (
     HOW_TO_RESUME,
     Cancelled,
@@ -92,7 +93,9 @@ def _in_time(limit: TimeLimit) -> Iterator[None]:
         yield
     except Cancelled:
         if limit.is_reached:
-            raise TimeIsUp("--max-time is over before the first answer, during the set-up; give it more time") from None
+            raise TimeIsUp(
+                "[[--max-time]] is over before the first answer, during the set-up; give it more time"
+            ) from None
         raise
 
 
@@ -138,7 +141,7 @@ def _work_of_model(
             if not needs_no_server(request, judging):
                 raise
             request.check(judging)
-            listener(Note.warning(f"only the stored answers are judged, because the model can't be used: {error}"))
+            listener(Note.warning(say("only the stored answers are judged, because the model can't be used: ", error)))
             yield UpdateWork.of(request.spec, request.files, judging)
         else:
             yield ModelWork.of(model, judging, listener, cancel, quotas)
@@ -177,7 +180,7 @@ def _complete(work: RunWork, session: Session) -> WorkDone:
 
     if work.draws_more and done.failure is not None:  # the result lacks the later rounds, and would look complete
         error = PhaseNeedsNewRun if isinstance(done.failure, NeedsNewRun) else PhaseFailed
-        raise error(f"{session.store.files.result} is not complete: {done.failure}")
+        raise error(say(f"{session.store.files.result} is not complete: ", done.failure))
     if work.judging.sandbox.was_busy:
         session.listener(Note(_BUSY_MACHINE))
     return done
@@ -217,7 +220,7 @@ def _summarize(spec: RunSpec, work: RunWork, session: Session, done: WorkDone) -
 
 def _before_try(result: Result, number: int) -> Result:
     """A result without the try in which the time has ended. Its quick answers would make the rate too high."""
-    what = f"--max-time is over before try {number} has ended, so the result leaves that try out"
+    what = say(f"[[--max-time]] is over before try {number} has ended, so the result leaves that try out")
     result = result.with_caveats([*result.caveats, Caveat("time_limit", what, MORE_TIME_ADVICE)])
     return result.with_run(replace(result.run_record, tries=number - 1)).model_copy(
         update={"ended_at_time_limit": True}

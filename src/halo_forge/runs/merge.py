@@ -12,6 +12,7 @@ from operator import itemgetter
 
 from halo_forge._util.privacy import with_home
 from halo_forge._util.readers.files import stem
+from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, ResultFileError, SampleFileError, StoreError, pluralise, quote_path
 from halo_forge.host import local_path
 from halo_forge.metrics import Metric
@@ -88,7 +89,7 @@ class _ShardResult:
                 pass
             case _:
                 raise ResultFileError(
-                    f"{path} is not a shard of a run; merge joins results that were made with --shard I/N"
+                    f"{path} is not a shard of a run; merge joins results that were made with [[--shard I/N]]"
                 )
         files = files_of_result(result)
         try:
@@ -125,7 +126,7 @@ class _ShardResult:
         try:
             mismatch = verdict_mismatch(self.result)
         except SampleFileError as error:
-            raise ResultFileError(f"{error}; {_COPY_ADVICE}") from None
+            raise ResultFileError(error, f"; {_COPY_ADVICE}") from None
         if mismatch is not None:
             raise ResultFileError(f"{self.path} {mismatch}; {_COPY_ADVICE}")
 
@@ -180,8 +181,8 @@ def merge(
     declare(reads=[source, *shard_files], writes=[*run_outputs(merged), *official, page])
     stored = started_run(files)
     if stored and (changes := run_differences(stored, identity)):
-        what = f"{files.run} belongs to a run with other settings ({join_differences(changes)})"
-        raise StoreError(f"{what}; choose another --output")
+        what = say(f"{files.run} belongs to a run with other settings (", join_differences(changes), ")")
+        raise StoreError(what, "; choose another [[--output]]")
     if stored and stored.problems.hashes != identity.problems.hashes:
         listener(Note(f"note: {files.run} belongs to a run of other problems, which is kept as a backup"))
 
@@ -223,7 +224,7 @@ def _load(paths: Sequence[str], listener: Listener) -> list[Result]:
     named = () if is_shell_pattern(paths) else {os.path.realpath(path) for path in paths}
     loaded = load_results(paths)
     for line in loaded.notes:
-        listener(Note(f"note: {line}"))
+        listener(Note(say("note: ", line)))
     results = []
     for result in loaded.results:
         if not result.run_record.shard and os.path.realpath(result.path) not in named:
@@ -235,7 +236,7 @@ def _load(paths: Sequence[str], listener: Listener) -> list[Result]:
 
 def _check_complete(shards: Sequence[_ShardResult]) -> None:
     if not shards:
-        raise ResultFileError("there is no result of a run with --shard I/N")
+        raise ResultFileError("there is no result of a run with [[--shard I/N]]")
     count = shards[0].count
     if other := next((shard for shard in shards if shard.count != count), None):
         raise ResultFileError(f"{other.path} is one of {other.count} parts, and {shards[0].path} one of {count}")
@@ -283,7 +284,7 @@ def _merged_identity(shards: Sequence[_ShardResult]) -> RunRecord:
         if weights.match is Match.OTHER:
             changes.append(f"its server had other weights: {weights.observed}")
         if changes:
-            raise ResultFileError(f"{shard.path} does not belong to {first.path}: {join_differences(changes)}")
+            raise ResultFileError(f"{shard.path} does not belong to {first.path}: ", join_differences(changes))
         merged = _combined([merged, shard.identity])
         if fingerprint and not known:  # so that the later shards are compared with it
             merged = replace(merged, model=replace(merged.model, fingerprint=fingerprint))
@@ -318,21 +319,21 @@ def _summary_settings(shard: _ShardResult) -> JSONObject:
 
 def _load_merged_problems(shards: Sequence[_ShardResult], source: str, listener: Listener) -> ProblemSet:
     """The problems of all shards, in the order of the whole set, without those too long for their shard's context."""
-    advice = "name the set that was judged with --prompts"
+    advice = say("name the set that was judged with [[--prompts]]")
     judged = {name: shard.identity.problems.hashes[name] for shard in shards for name in shard.scope.problems}
     first = shards[0].result
     keys = Keys.of(first.run_record.key, shares_id=True)
     try:
         problems = load_problems(source, shuffle=first.run_record.shard.shuffle, only=list(judged), key=keys)
     except ProblemFileError as error:
-        raise ResultFileError(f"the problems of these results cannot be read ({error}); {advice}") from error
+        raise ResultFileError("the problems of these results cannot be read (", error, "); ", advice) from error
 
     verifier = str(shards[0].identity.verifier)
     problems = adapt_to_verifier(in_language_of(verifier, problems), verifier, listener)
     stored = _with_digests(ProblemsRecord(hashes=judged), shards)
     if not all(problem.id in judged and is_judged_alike(problem, stored) for problem in problems.problems):
         what = f"the problems of {quote_path(source)} have changed, or this version reads them differently"
-        raise ResultFileError(f"{what}; {advice}, or run the command of each shard again")
+        raise ResultFileError(f"{what}; ", advice, ", or run the command of each shard again")
     return problems
 
 

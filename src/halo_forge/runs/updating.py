@@ -13,6 +13,7 @@ from itertools import chain
 from typing import Any, ClassVar
 
 from halo_forge._util.privacy import with_home
+from halo_forge.advice import say
 from halo_forge.errors import ResultFileError, StoreError, UserError, pluralise, quote_path
 from halo_forge.host import local_path
 from halo_forge.problems import ProblemSet
@@ -73,12 +74,12 @@ def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSp
         raise ResultFileError(f"the verdicts of {path} decide what its model is asked next; repeat its command")
     if "prompts" not in options:
         if run.prompts is None:
-            raise ResultFileError(f"{path} does not say where its problems are; add --prompts")
+            raise ResultFileError(f"{path} does not say where its problems are; add [[--prompts]]")
         refuse_stored_loader(run.prompts)
         is_name = is_known_set(run.prompts) or run.problems.revision  # only a download has a revision
         if not is_name and not os.path.exists(local_path(with_home(run.prompts))):
-            advice = "run this in the folder where the run was started, or add --prompts"
-            raise ResultFileError(f"the problems of {path} are not at {quote_path(run.prompts)}; {advice}")
+            advice = say("run this in the folder where the run was started, or add [[--prompts]]")
+            raise ResultFileError(f"the problems of {path} are not at {quote_path(run.prompts)}; ", advice)
 
     judge = read_record(stored.to_json())
     limits = judge.pop("limits")
@@ -155,7 +156,7 @@ class UpdateWork(RunWork):
         (earlier,) = load_results([str(files.result)]).results
         run, stored, problems = earlier.run_record, started_run(files), judging.problems
         if stored.packages and judging.config.python is None:  # right answers would fail without them
-            raise UserError("the run was judged with the packages of an environment; name that with --python")
+            raise UserError("the run was judged with the packages of an environment; name that with [[--python]]")
 
         requested = stored_settings(judging.added_to(stored), problems, _prompt_digests(stored, problems, spec))
         resumption = Resumption(files.result, requested, spec, problems, has_model=False, tools_of=judging.tools_of)

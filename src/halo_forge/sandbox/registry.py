@@ -27,6 +27,7 @@ from weakref import WeakSet
 
 from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.verbose import is_verbose
+from halo_forge.advice import say, say_all
 from halo_forge.errors import JudgeError, SandboxError, SandboxKilled, Shortage
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import (
@@ -124,9 +125,13 @@ def open_sandbox(
         except (JudgeError, SandboxError) as error:
             errors.append(str(error).removeprefix("the sandbox failed: "))
     if tiers == [Tier.UNSAFE]:
-        raise SandboxError(f"no program can be run on this machine, not even without a sandbox ({errors[0]})")
-    reason = "; without namespaces: ".join(errors) if tier is None else f"only the {tier} one was tried: {errors[0]}"
-    raise SandboxError(f"no sandbox works on this machine ({reason}); 'halo-forge doctor' says how to fix it")
+        raise SandboxError("no program can be run on this machine, not even without a sandbox (", errors[0], ")")
+    reason = (
+        say_all("; without namespaces: ", errors)
+        if tier is None
+        else say(f"only the {tier} one was tried: ", errors[0])
+    )
+    raise SandboxError("no sandbox works on this machine (", reason, "); 'halo-forge doctor' says how to fix it")
 
 
 def _tier_of_environment() -> Tier | None:
@@ -183,8 +188,8 @@ class FairSandbox:
         """The notice for users that this sandbox is a fallback for the strict one; ``None`` if it is not."""
         if self.why_not_strict is None:
             return None
-        cause = f"; the cause: {self.why_not_strict}" if is_verbose() else ""
-        return f"bubblewrap can't run here, so programs run in the confined sandbox ({self.description}){cause}"
+        cause = say("; the cause: ", self.why_not_strict) if is_verbose() else ""
+        return say(f"bubblewrap can't run here, so programs run in the confined sandbox ({self.description})", cause)
 
     @property
     def gaps(self) -> list[Gap]:

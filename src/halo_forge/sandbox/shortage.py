@@ -17,6 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from halo_forge.advice import say
 from halo_forge.errors import Shortage
 from halo_forge.sandbox.cgroups import CGROUP_V2, own_cgroups
 from halo_forge.sandbox.proc import read_file
@@ -27,9 +28,9 @@ _REFUSED_FORKS = re.compile(rb"^max (\d+)$", re.MULTILINE)  # "max 3"
 _ALL_THREADS = re.compile(rb" \d+/(\d+) ")  # "0.20 0.18 0.12 1/80 11206" has 80
 _FULL_FRACTION = 0.98  # of the machine's processes or files; the kernel keeps the last ones for root
 
-_NO_MEMORY = "the machine ran out of memory and the kernel killed a process; free memory, or lower --workers"
-_NO_PROCESSES = "the machine ran out of processes; raise its limit (pids.max, pid_max), or lower --workers"
-_NO_FILES = "the machine ran out of open files; raise its limit (fs.file-max), or lower --workers"
+_NO_MEMORY = say("the machine ran out of memory and the kernel killed a process; free memory, or lower [[--workers]]")
+_NO_PROCESSES = say("the machine ran out of processes; raise its limit (pids.max, pid_max), or lower [[--workers]]")
+_NO_FILES = say("the machine ran out of open files; raise its limit (fs.file-max), or lower [[--workers]]")
 
 
 class _Counter(NamedTuple):

@@ -18,6 +18,7 @@ import threading
 from dataclasses import replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.sandbox import proc
 from halo_forge.sandbox.base import Command, Tier, Volume, VolumeSession
 from halo_forge.sandbox.environment import PATH, Descriptors, find_tool, judge_errors, prlimit_command, rlimits
@@ -33,7 +34,7 @@ class UnsafeSandbox:
     """Runs each command in a temporary directory, under limits."""
 
     tier = Tier.UNSAFE
-    description = "NO SANDBOX: programs run with your own rights (--unsafe)"
+    description = say("NO SANDBOX: programs run with your own rights ([[--unsafe]])")
 
     def __init__(self, cancel: threading.Event | None = None) -> None:
         """Once `cancel` is set, `run` kills its command and raises `Cancelled`. Raises `SandboxError` if unusable."""

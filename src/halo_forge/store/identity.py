@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.truncate import excerpt
+from halo_forge.advice import say, say_all
 from halo_forge.errors import StoreError
 from halo_forge.host import shell_quote
 from halo_forge.store.files import RunFiles, has_content, store_errors
@@ -42,7 +43,7 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
     if paths := files_with_work(files):
         raise StoreError(
             f"{paths[0]} is a file of an unknown run ({files.run.name} is missing or empty); "
-            "keep it aside with --fresh, or choose another --output"
+            "keep it aside with [[--fresh]], or choose another [[--output]]"
         )
     return None
 
@@ -78,10 +79,12 @@ def require_equal(files: RunFiles, stored: JSONObject, requested: JSONObject) ->
 
 def different_run(files: RunFiles, changes: list[str], free_output: Path | None = None) -> StoreError:
     """The error that lists how the run on disk differs from the requested one."""
-    example = "" if free_output is None else f", such as --output {shell_quote(str(free_output))}"
+    example = "" if free_output is None else say(f", such as [[--output {shell_quote(str(free_output))}]]")
     return StoreError(
-        f"{files.run} belongs to a run with other settings ({join_differences(changes)}); "
-        f"start over with --fresh, which keeps a backup of the stored run, or choose another --output{example}"
+        f"{files.run} belongs to a run with other settings (",
+        join_differences(changes),
+        "); start over with [[--fresh]], which keeps a backup of the stored run, or choose another [[--output]]",
+        example,
     )
 
 
@@ -90,7 +93,7 @@ def join_differences(changes: Sequence[str], limit: int = _MAX_DIFFERENCES_SHOWN
     shown = list(changes[:limit])
     if len(changes) > len(shown):
         shown.append(f"and {len(changes) - len(shown)} more")
-    return "; ".join(shown)
+    return say_all("; ", shown)
 
 
 def differences(stored: Mapping[str, Any], requested: Mapping[str, Any]) -> list[str]:
@@ -122,7 +125,8 @@ def read_identity(files: RunFiles) -> JSONObject | None:
     with suppress(ValueError):
         return decode_line(raw)
     raise StoreError(
-        f"{files.run} is damaged or not a run's file; move it and start over with --fresh, or choose another --output"
+        f"{files.run} is damaged or not a run's file; "
+        "move it and start over with [[--fresh]], or choose another [[--output]]"
     )
 
 

@@ -18,6 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.store.files import backup_path, is_regular_file, is_special_file, store_errors
 from halo_forge.store.lines import decode_line, read_lines
@@ -39,7 +40,7 @@ class Output:
 
     path: Path
     evidence: Evidence
-    option: str = "--output"
+    option: str = say("[[--output]]")
     is_folder: bool = False
     advice: str | None = None  # how to avoid the path, if the option takes none
 
@@ -83,19 +84,19 @@ def declare(*, reads: Inputs, writes: Iterable[Output | None]) -> None:
     declared = {_real(output.path): output for output in reversed(outputs)}  # the first of each path
     for output in outputs:
         real_path, shown = _real(output.path), quote_path(str(output.path))
-        advice = output.advice or f"choose another {output.option}"
+        advice = output.advice or say("choose another ", output.option)
         for path, name in inputs.items():
             if path == real_path or (output.is_folder and path.is_relative_to(real_path)):
-                raise StoreError(f"{output.option} would replace {quote_path(name)}, which is an input; {advice}")
+                raise StoreError(output.option, f" would replace {quote_path(name)}, which is an input; ", advice)
 
         if (other := declared[real_path]) is not output:
-            raise StoreError(f"{output.option} and {other.option} would both write {shown}; {advice}")
+            raise StoreError(output.option, " and ", other.option, f" would both write {shown}; ", advice)
         for outer in filter(None, map(declared.get, real_path.parents)):
             if not outer.is_folder:
-                raise StoreError(f"{shown} would be inside the file {quote_path(str(outer.path))}; {advice}")
+                raise StoreError(f"{shown} would be inside the file {quote_path(str(outer.path))}; ", advice)
         if (obstacle := output.obstacle()) is not None:
             is_movable = os.path.exists(output.path) and not is_special_file(output.path)  # such as /dev/null
-            raise StoreError(f"{shown} {obstacle}; {'move it, or ' if is_movable else ''}{advice}")
+            raise StoreError(f"{shown} {obstacle}; {'move it, or ' if is_movable else ''}", advice)
 
 
 def _real(path: str | Path) -> Path:
@@ -165,12 +166,14 @@ def check_movable(folder: Path, outputs: Iterable[Output]) -> list[Path]:
     paths = [output.path for output in outputs if output.path.parent == folder and output.path.exists()]
     folder = _real(folder)
     if paths and _is_mount_point(folder):  # its backup would be on another file system
-        raise StoreError(f"{folder} is a mount point, so it cannot be kept aside; give a folder inside it as --output")
+        raise StoreError(
+            f"{folder} is a mount point, so it cannot be kept aside; give a folder inside it as [[--output]]"
+        )
     if paths and Path.cwd().is_relative_to(folder):
-        raise StoreError(f"{folder} cannot be kept aside from within; go up, and give --output from there")
+        raise StoreError(f"{folder} cannot be kept aside from within; go up, and give [[--output]] from there")
     if paths and not os.access(folder.parent, os.W_OK):
         raise StoreError(
-            f"{folder} cannot be kept aside in {folder.parent}; make that writable, or choose another --output"
+            f"{folder} cannot be kept aside in {folder.parent}; make that writable, or choose another [[--output]]"
         )
     return paths
 

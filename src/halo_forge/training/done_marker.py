@@ -83,4 +83,4 @@ def lock_directory(directory: Path) -> None:
 def refuse_if_locked(directory: Path) -> None:
     """Call this before loading a model, which could take the memory that the training in `directory` needs."""
     if files.is_locked(directory / LOCK_FILE):
-        raise StoreError(f"another process is writing {directory}; wait for it or choose another --output")
+        raise StoreError(f"another process is writing {directory}; wait for it or choose another [[--output]]")

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Container, Sequence
 from dataclasses import replace
 
+from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, UserError, pluralise, quote
 from halo_forge.problems import load_problems
 from halo_forge.problems.checks.fingerprints import Fingerprint, among
@@ -52,8 +53,8 @@ def without_faults(
     """
     unplanned = (problem for problem in problems if not (problem.id in planned and is_vacuous(problem)))
     if faulty := [problem.id for problem in unplanned if problem.fault is not None]:
-        left_out = f"{purpose} leaves out {pluralise(len(faulty), 'problem')} that can't be judged"
-        listener(Note(f"note: {left_out}, such as {quote(faulty[0])}"))
+        left_out = say(purpose, f" leaves out {pluralise(len(faulty), 'problem')} that can't be judged")
+        listener(Note(say("note: ", left_out, f", such as {quote(faulty[0])}")))
     return _without(problems, set(faulty))
 
 
@@ -72,8 +73,8 @@ def without_duplicates(parts: Split, listener: Listener, *, is_one_set: bool) ->
         if is_one_set or not overlap((*parts.train, *parts.dev), parts.test):  # the dev set is a part of one set too
             advice += ", or give such problems the same 'concept' in a file of halo-forge's own format"
         elif train_id == test_id:  # as if one file is given twice
-            advice += ", or leave --train-prompts out, so that --prompts is split"
-        raise ProblemFileError(f"problem {example} ({pluralise(len(pairs), 'such problem')}); {advice}")
+            advice += say(", or leave [[--train-prompts]] out, so that [[--prompts]] is split")
+        raise ProblemFileError(f"problem {example} ({pluralise(len(pairs), 'such problem')}); ", advice)
     listener(Note(f"note: {pluralise(len(pairs), 'duplicate is', 'duplicates are')} left out: {example}"))
     return replace(parts, train=train, dev=dev)
 
@@ -87,10 +88,10 @@ def not_learned(
         return tuple(problems)
 
     share = f"{len(seen)} of its {pluralise(len(problems), 'test problem')}"
-    what = f"{option}: the model's training includes {share}, such as {quote(seen[0].id)}"
+    what = say(option, f": the model's training includes {share}, such as {quote(seen[0].id)}")
     if len(seen) > _FEW * len(problems):
-        raise ProblemFileError(f"{what}; test with other problems")
-    listener(Note(f"note: {what}; such problems are left out"))
+        raise ProblemFileError(what, "; test with other problems")
+    listener(Note(say("note: ", what, "; such problems are left out")))
     return _without(problems, {problem.id for problem in seen})
 
 

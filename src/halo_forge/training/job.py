@@ -15,6 +15,7 @@ from pathlib import Path
 from statistics import mean, median
 from typing import NamedTuple
 
+from halo_forge.advice import say, say_all
 from halo_forge.errors import TrainingError, pluralise
 from halo_forge.models.hardware.cards import card_count, card_variables
 from halo_forge.models.weights.description import why_not_4_bits
@@ -126,7 +127,9 @@ class TrainSettings:
             passes = math.ceil(steps / self.pass_steps(examples))
             raise TrainingError(
                 f"{pluralise(examples, 'example is', 'examples are')} {steps} steps in {passes} passes, "
-                f"and fewer than {MIN_STEPS} do not change a model; give {remedy}, or use more examples"
+                f"and fewer than {MIN_STEPS} do not change a model; give ",
+                remedy,
+                ", or use more examples",
             )
         return steps
 
@@ -136,7 +139,7 @@ class TrainSettings:
         if user_chose_epochs or self.total_steps(examples) >= MIN_STEPS:
             return None
         batch = examples // 2  # two steps in a pass
-        return f"--batch-size {batch}" if batch else f"--epochs {MIN_STEPS}"
+        return say(f"[[--batch-size {batch}]]") if batch else say(f"[[--epochs {MIN_STEPS}]]")
 
     def length_note(self, examples: int) -> str | None:
         """A message for the user if the training is longer than `epochs`, or is too short to help."""
@@ -144,11 +147,15 @@ class TrainSettings:
         if steps < MIN_STEPS:
             enough_epochs = math.ceil(MIN_STEPS / steps_per_pass)
             return as_warning(
-                f"--epochs {self.epochs:g} is {pluralise(steps, 'step')}, and fewer than {MIN_STEPS} hardly "
-                f"change a model; --epochs {enough_epochs} would be enough"
+                say(
+                    f"[[--epochs {self.epochs:g}]] is {pluralise(steps, 'step')}, "
+                    f"and fewer than {MIN_STEPS} hardly change a model; [[--epochs {enough_epochs}]] would be enough"
+                )
             )
         if self.exact_steps is None and steps >= self.epochs * steps_per_pass + 1:
-            return f"note: there are few examples, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
+            return say(
+                f"note: there are few examples, so they get {steps / steps_per_pass:.3g} epochs; [[--epochs]] sets that"
+            )
         return None
 
     def total_steps(self, examples: int) -> int:
@@ -312,9 +319,9 @@ def check_figures(figures: TrainFigures) -> None:
     """Raise `TrainingError` if the adapter changes no weight, or if the saved weights are not the trained ones."""
     check_losses(figures.steps, figures.pass_steps)
     if figures.sum_lr <= 0:
-        raise TrainingError("the learning rate was 0 at every step; raise --learning-rate")
+        raise TrainingError("the learning rate was 0 at every step; raise [[--learning-rate]]")
     if not figures.weight_change > 0:  # negated, here and below, so that NaN fails too
-        raise TrainingError("the training left every weight as it was; raise --learning-rate")
+        raise TrainingError("the training left every weight as it was; raise [[--learning-rate]]")
     if figures.logit_gap is not None and not figures.logit_gap < MAX_MERGE_GAP:
         raise TrainingError(
             f"the merged weights are not base and adapter: log-probabilities differ by {figures.logit_gap:.2g}"
@@ -327,14 +334,18 @@ def memory_advice(job: Job, stage: str) -> str:
     if stage in (LOADING_STAGE, TRAINING_STAGE) and not job.settings.load_in_4bit and not why_not_4_bits(job.base):
         options.append("--load-in-4bit")
     if stage in (LOADING_STAGE, TRAINING_STAGE) and (cards := card_count()) > job.processes:
-        options.append(f"--train-gpus {cards}")
-    return (f"give {' or '.join(options)}, " if options else "") + "free some memory, or train a smaller model"
+        options.append(say(f"[[--train-gpus {cards}]]"))
+    return (
+        say("give ", say_all(" or ", options), ", ") if options else ""
+    ) + "free some memory, or train a smaller model"
 
 
 def why_none_fits(job: Job, shortest: int) -> str:
     if job.limits.too_long is None:
-        return f"--max-length {job.settings.max_length} leaves no example; give at least {shortest}"
-    return f"memory ran out even for the shortest example, of {shortest:,} tokens; {memory_advice(job, LOADING_STAGE)}"
+        return say(f"[[--max-length {job.settings.max_length}]] leaves no example; give at least {shortest}")
+    return say(
+        f"memory ran out even for the shortest example, of {shortest:,} tokens; ", memory_advice(job, LOADING_STAGE)
+    )
 
 
 def prepare_environment(environment: MutableMapping[str, str]) -> None:

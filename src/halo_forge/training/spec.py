@@ -13,7 +13,8 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BeforeValidator, ValidationInfo, field_validator, model_validator
 
-from halo_forge.errors import UserError, option_of, quote
+from halo_forge.advice import say
+from halo_forge.errors import UserError, quote
 from halo_forge.models.hardware.cards import card_count, chosen_count
 from halo_forge.runs.fields import PathName, Settings, allowed, comma_separated, parsed_by, several
 from halo_forge.runs.spec import MAX_SAMPLES, Gpus, RunSettings, StyleName
@@ -51,7 +52,7 @@ def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
 
     def parse(name: Any) -> StrEnum:
         if name not in tuple(kind):
-            raise UserError(f"{option_of(setting)} {name}: give {' or '.join(kind)}")
+            raise UserError(f"[[--{setting} {name}]]: give {' or '.join(kind)}")
         return kind(name)
 
     return parsed_by(parse)
@@ -61,9 +62,11 @@ def _parse_layers(value: object) -> tuple[Layers, ...]:
     """Parse ``--layers``, a list or a text such as ``mlp,attention``. The result has the order of `Layers`."""
     names = set(comma_separated(value)) or {""}  # an empty list is refused like an empty text
     if "vision" in names:
-        raise UserError("--layers vision: the examples have no images, so these layers cannot learn; leave it out")
+        raise UserError("[[--layers vision]]: the examples have no images, so these layers cannot learn; leave it out")
     if unknown := names - set(Layers):
-        raise UserError(f"--layers: {quote(min(unknown))} is unknown; give some of {', '.join(Layers)}, with commas")
+        raise UserError(
+            f"[[--layers]]: {quote(min(unknown))} is unknown; give some of {', '.join(Layers)}, with commas"
+        )
     return tuple(kind for kind in Layers if kind in names)
 
 
@@ -85,7 +88,7 @@ def weight_type(export: str | None) -> str | None:
         return None
     kind, colon, weights = export.partition(":")
     if kind != "gguf" or (colon and weights not in WEIGHT_TYPES):
-        raise UserError(f"--export {export}: give gguf, or gguf:TYPE with a TYPE of {', '.join(WEIGHT_TYPES)}")
+        raise UserError(f"[[--export {export}]]: give gguf, or gguf:TYPE with a TYPE of {', '.join(WEIGHT_TYPES)}")
     return weights if colon else "f16"
 
 
@@ -108,9 +111,11 @@ class LoraSettings(Settings, frozen=True):
     @model_validator(mode="after")
     def _can_be_trained(self) -> Self:
         if getattr(self, "output", None) == "":  # as from a shell variable that is not set
-            raise UserError("--output is empty; name a folder, or leave it out")
+            raise UserError("[[--output]] is empty; name a folder, or leave it out")
         if weight_type(self.export) is None and self.llama_cpp is not None:
-            raise UserError("--llama-cpp is only needed to write a GGUF file; add --export gguf, or leave it out")
+            raise UserError(
+                "[[--llama-cpp]] is only needed to write a GGUF file; add [[--export gguf]], or leave it out"
+            )
         return self
 
     def ranks(self) -> int:
@@ -158,7 +163,7 @@ class SftSettings(LoraSettings, frozen=True):
     @model_validator(mode="after")
     def _names_both_kinds_of_columns(self) -> Self:
         if bool(self.prompt_columns) != bool(self.answer_columns):
-            raise UserError("give both --prompt-columns and --answer-columns, or neither")
+            raise UserError("give both [[--prompt-columns]] and [[--answer-columns]], or neither")
         if both := sorted({*self.prompt_columns} & {*self.answer_columns}):
             advice = "name it only once, or rename a column of whole conversations to 'messages' and name none"
             raise UserError(f"the column {quote(both[0])} is in the prompt and in the answer; {advice}")
@@ -198,18 +203,18 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     @classmethod
     def _refuse_for_training(cls, value: object, info: ValidationInfo) -> object:
         if value != cls.model_fields[name := str(info.field_name)].default:
-            raise UserError(f"{option_of(name)} is for a single run, not for training; leave it out")
+            raise UserError(f"[[--{name}]] is for a single run, not for training; leave it out")
         return value
 
     @model_validator(mode="after")
     def _fits_training(self) -> Self:
         self.phase_settings()  # only to validate them
         if self.is_agent and self.references != References.NONE:
-            raise UserError("--references are single answers, and an agent learns episodes; leave it out")
+            raise UserError("[[--references]] are single answers, and an agent learns episodes; leave it out")
         if self.teacher is None and self.teacher_option:
-            raise UserError("--teacher-option is a setting of the teacher; add --teacher MODEL")
+            raise UserError("[[--teacher-option]] is a setting of the teacher; add [[--teacher MODEL]]")
         if self.teacher is None and self.max_cost is not None:
-            raise UserError("--max-cost limits what a teacher costs; add --teacher MODEL, or leave it out")
+            raise UserError("[[--max-cost]] limits what a teacher costs; add [[--teacher MODEL]], or leave it out")
         self.chosen_teacher()  # only to validate its options
         return self
 
@@ -226,7 +231,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
         return 1 if self.is_agent and "samples" not in self.model_fields_set else self.samples
 
     def as_agent(self) -> Self:
-        self._refuse_single_answer_settings("leave it out, or add --no-agent")
+        self._refuse_single_answer_settings(say("leave it out, or add [[--no-agent]]"))
         given_fields = {name: getattr(self, name) for name in self.model_fields_set}
         given_fields["agent"] = True
         return type(self)(**given_fields)
@@ -267,7 +272,11 @@ class FullSpec(FullSettings, frozen=True):
     def _leaves_something_to_train_on(self) -> Self:
         is_split = self.train_prompts is None and self.prompts not in TRAINING_SETS
         if is_split and self.dev_share + self.test_share >= 1:
-            raise UserError("--dev-share and --test-share together leave nothing to train on; lower one of them")
+            raise UserError(
+                "[[--dev-share]] and [[--test-share]] together leave nothing to train on; lower one of them"
+            )
         if is_split and self.control is not None and self.test_share == 0:
-            raise UserError("--control is trained to be tested, and --test-share 0 tests nothing; leave one out")
+            raise UserError(
+                "[[--control]] is trained to be tested, and [[--test-share 0]] tests nothing; leave one out"
+            )
         return self

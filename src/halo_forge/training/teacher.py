@@ -68,8 +68,8 @@ def asked_with(style: PromptStyle) -> str:
     """The start of an error message about a teacher that got prompts of this style."""
     if style is PromptStyle.AUTO:
         return say("[[--teacher]]")
-    remedy = " (without --prompt-style, it gets its own)" if style is PromptStyle.COMPLETION else ""
-    return f"--teacher, asked with the student's {style} prompts{remedy}"
+    remedy = say(" (without [[--prompt-style]], it gets its own)") if style is PromptStyle.COMPLETION else ""
+    return say(f"[[--teacher]], asked with the student's {style} prompts", remedy)
 
 
 def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
@@ -80,7 +80,7 @@ def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dic
     for text in map(str, several(given) if isinstance(given, Iterable) else [given]):
         key, equals, value = text.partition("=")
         if not equals:
-            raise UserError(f"--teacher-option {text}: write KEY=VALUE, such as think-budget=4096")
+            raise UserError(f"[[--teacher-option {text}]]: write KEY=VALUE, such as think-budget=4096")
         name = _field_name(key)
         options[name] = [*(options.get(name) or ()), value] if value and name in _REPEATABLE else (value or None)
     return options
@@ -99,7 +99,9 @@ def _field_name(key: str) -> str:
     name = key.removeprefix("--").replace("-", "_")
     if name not in _KEYS:
         keys = [known.replace("_", "-") for known in _KEYS]
-        raise UserError(f"--teacher-option: unknown key '{key}'{did_you_mean(key, keys)}; there are {', '.join(keys)}")
+        raise UserError(
+            f"[[--teacher-option]]: unknown key '{key}'{did_you_mean(key, keys)}; there are {', '.join(keys)}"
+        )
     return name
 
 

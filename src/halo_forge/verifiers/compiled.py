@@ -22,6 +22,7 @@ from pathlib import Path
 
 from halo_forge._util.image_parts import parts_with, require_parts
 from halo_forge._util.verbose import show_once
+from halo_forge.advice import say
 from halo_forge.answers.extract import Refusal, extract_program, shorter_programs
 from halo_forge.answers.requested_part import has_loose_methods, needs_no_main
 from halo_forge.errors import JudgeError, ToolchainError, convert_errors, quote
@@ -154,9 +155,9 @@ class CompiledVerifier:
             if flags is None:
                 cause = f"install it with: {spec.tools[0].install}"
             else:
-                cause = f"--compile-flags {' '.join(flags)}"
+                cause = say(f"[[--compile-flags {' '.join(flags)}]]")
             reason = next(iter(verdict.detail.splitlines()), "")
-            raise ToolchainError(f"{spec.compiler} fails on a small correct program: {reason} ({cause})")
+            raise ToolchainError(say(f"{spec.compiler} fails on a small correct program: {reason} (", cause, ")"))
 
     def toolchain_for_tests(self, problem: Problem) -> Toolchain:
         """The toolchain that runs a problem's tests. Raises `ToolchainError` if their framework does not work here."""

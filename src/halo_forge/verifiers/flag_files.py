@@ -9,9 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from halo_forge._util.caching.known_hashes import known_sha256
+from halo_forge.advice import say
 from halo_forge.verifiers.languages.c_flags import named_paths
 
-TOOL_NAME = "files of --compile-flags"
+TOOL_NAME = say("files of [[--compile-flags]]")
 # A folder may also have results or build products, which change from run to run.
 _HEADER_EXTENSIONS = frozenset(
     ["", ".c", ".cc", ".cpp", ".def", ".h", ".hh", ".hpp", ".hxx", ".inc", ".inl", ".ipp", ".tcc", ".tpp"]

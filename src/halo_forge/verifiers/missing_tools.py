@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import extract_program
 from halo_forge.answers.lexer import CSHARP
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
@@ -49,13 +50,15 @@ def excused(problem: Problem, sample: Sample, verdict: Verdict, *, is_published:
     is_allowed = is_imported_by if is_published else is_real_package
     if (module := missing_module(problem, verdict)) is not None and is_allowed(module, [problem]):
         cause = ErrorCause.MISSING_PACKAGE
-        why = f"the module {module} is not installed; repeat the run with --python ENV, an environment that has it"
+        why = say(
+            f"the module {module} is not installed; repeat the run with [[--python ENV]], an environment that has it"
+        )
     elif (feature := _newer_csharp(problem, sample, verdict)) is not None:
         cause = ErrorCause.OLD_COMPILER
         why = f"mcs cannot compile {feature}; put Roslyn's csc on the PATH (conda-forge's mono), and repeat the run"
     else:
         return verdict
-    return replace(no_verdict(sample, f"{why}\n{verdict.detail}", cause), wall_s=verdict.wall_s)
+    return replace(no_verdict(sample, say(why, f"\n{verdict.detail}"), cause), wall_s=verdict.wall_s)
 
 
 def _newer_csharp(problem: Problem, sample: Sample, verdict: Verdict) -> str | None:

@@ -18,4 +18,4 @@ def find_protocol(name: str) -> HarnessProtocol:
         return PROTOCOLS[name]
     near = closest(name, list(PROTOCOLS))
     hint = f" (did you mean {near}?)" if near else ""
-    raise UserError(f"--protocol {name}: there is no such protocol{hint}; give one of {', '.join(PROTOCOLS)}")
+    raise UserError(f"[[--protocol {name}]]: there is no such protocol{hint}; give one of {', '.join(PROTOCOLS)}")

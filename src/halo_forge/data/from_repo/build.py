@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import date
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.data.from_repo.commits.build import make_from_commits
 from halo_forge.data.from_repo.commits.runners.known import RUNNERS
 from halo_forge.data.from_repo.files import import_roots, read_repository
@@ -40,7 +41,7 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
     """
     if spec.unsafe:
         listener(
-            Note("no sandbox: the tests will run with your own rights, and nothing hides the originals (--unsafe)")
+            Note("no sandbox: the tests will run with your own rights, and nothing hides the originals ([[--unsafe]])")
         )
     try:
         request = SetRequest.of(spec)
@@ -50,7 +51,7 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
         function_set = None if wants_commits else _make_from_functions(request, listener, cancel)
         folder, untried = function_set or make_from_commits(request, listener, cancel)
     except Cancelled:
-        listener(Note(f"stopped; {HOW_TO_RESUME}"))
+        listener(Note(say("stopped; ", HOW_TO_RESUME)))
         raise
     finally:
         listener(Done())
@@ -92,13 +93,13 @@ def _make_from_functions(
     """
 
     def note(text: str) -> None:
-        listener(Note(f"note: {text}"))
+        listener(Note(say("note: ", text)))
 
     spec, root, output, history = request.spec, request.root, request.output, request.history
     since, repo_name = spec.selection().since, request.typed
     folder = SetFolder(Path(spec.output))
     if since is not None and history.why_no_dates is not None:
-        raise UserError(f"--since needs the history of {repo_name}, but {history.why_no_dates}")
+        raise UserError(f"[[--since]] needs the history of {repo_name}, but ", history.why_no_dates)
     environment = request.required_python()
     if request.other_python is not None:
         note(str(request.python_note()))
@@ -129,11 +130,11 @@ def _make_from_functions(
             folder.undoing_on_failure(restorer(tree.digest)),
         ):
             if stored_survey is not None:
-                note(f"resuming the set in {spec.output}; --fresh makes it again")
+                note(say(f"resuming the set in {spec.output}; [[--fresh]] makes it again"))
             try:
                 remember(tree, Path(os.path.abspath(environment)), (root, output))
             except (OSError, StoreError):
-                note("the cache can't be written, so runs of this set need --python again")
+                note(say("the cache can't be written, so runs of this set need [[--python]] again"))
             source_modules = {module.name: module for module in modules if module.path not in test_survey.of_tests}
             maker = _ProblemMaker(request, checkout, source_modules, documented, test_survey, since)
             decided_ids = folder.problems.keys() | folder.left_out.keys()

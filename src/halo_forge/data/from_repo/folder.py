@@ -13,6 +13,7 @@ from pathlib import Path
 
 from pydantic import BaseModel
 
+from halo_forge.advice import say
 from halo_forge.data.from_repo.screening import LeftOut
 from halo_forge.data.from_repo.survey import Survey
 from halo_forge.errors import StoreError, quote_path
@@ -86,19 +87,19 @@ class SetFolder:
 
     def stored_manifest(self, inputs: JSONObject) -> Manifest | None:
         """The stored manifest, or ``None`` for a new folder. Raises `StoreError` if unreadable or `inputs` differ."""
-        advice = "choose another -o, or keep it aside with --fresh"
+        advice = say("choose another -o, or keep it aside with [[--fresh]]")
         try:
             manifest = Manifest.model_validate(decode_line((self.path / MANIFEST).read_bytes()))
         except FileNotFoundError:
             return None
         except (OSError, ValueError):
-            raise StoreError(f"{quote_path(str(self.path / MANIFEST))} cannot be read; {advice}") from None
+            raise StoreError(f"{quote_path(str(self.path / MANIFEST))} cannot be read; ", advice) from None
         if differing := [name for name, value in inputs.items() if manifest.inputs.get(name) != value]:
             name = differing[0]
             how = "with" if manifest.inputs.get(name) is True else "with other"  # only flags have the value True
             if inputs[name] is True:  # a flag such as --show-tests is given now, and was not then
                 how = "without"
-            raise StoreError(f"the set in {quote_path(str(self.path))} was made {how} {name}; {advice}")
+            raise StoreError(f"the set in {quote_path(str(self.path))} was made {how} {name}; ", advice)
         return manifest
 
     @contextmanager
@@ -184,7 +185,9 @@ class SetFolder:
             for record in self._records(LEFT_OUT_FILE):
                 self._remember(LeftOut(**record))
         except (ValueError, LookupError, TypeError):
-            raise StoreError(f"a line in {quote_path(str(self.path))} is damaged; make it again with --fresh") from None
+            raise StoreError(
+                f"a line in {quote_path(str(self.path))} is damaged; make it again with [[--fresh]]"
+            ) from None
 
     def _records(self, name: str) -> list[JSONObject]:
         file = self.path / name

@@ -10,6 +10,8 @@ from collections.abc import Sequence
 from datetime import UTC, date, datetime
 from pathlib import Path
 
+from halo_forge.advice import say
+
 _BLAME = re.compile(rb"^author-time (-?\d+)$", re.MULTILINE)
 _MIN_LETTERS = 12  # lines with fewer letters, such as ``else:``, may survive a rewrite by chance
 # A partial clone would download missing files, and store them in the repository.
@@ -40,7 +42,7 @@ class History:
         self.refusal = None if self.tracked else self._find_refusal()
         self.why_no_dates = None
         if not self.tracked:
-            self.why_no_dates = self.refusal or "git tracks no file there; name a clone, or leave --since out"
+            self.why_no_dates = self.refusal or say("git tracks no file there; name a clone, or leave [[--since]] out")
         elif self.is_shallow:
             self.why_no_dates = "it is a shallow clone, in which old lines look new; run git fetch --unshallow there"
         elif self._git("config", "--get-regexp", r"\.partialclonefilter$", "^(blob:none|tree:)"):

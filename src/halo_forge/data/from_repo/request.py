@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge._util.image_parts import require_parts
+from halo_forge.advice import say
 from halo_forge.data.from_repo import environments
 from halo_forge.data.from_repo.files import is_secret
 from halo_forge.data.from_repo.history import History
@@ -83,11 +84,11 @@ class SetRequest:
         if self.other_python is not None:
             return str(self.other_python.path)
         if container_host() is not None:
-            advice = "add --install for tasks from commits, or give --python a requirements file"
-            raise UserError(f"the container has no Python environment for {self.typed}; {advice}")
+            advice = say("add [[--install]] for tasks from commits, or give [[--python]] a requirements file")
+            raise UserError(f"the container has no Python environment for {self.typed}; ", advice)
         raise UserError(
-            f"--python is missing; name or activate an environment in which the tests of {self.typed} pass, and in "
-            "which halo-forge is not installed"
+            f"[[--python]] is missing; name or activate an environment in which the tests of {self.typed} pass, "
+            "and in which halo-forge is not installed"
         )
 
     def python_note(self) -> str | None:
@@ -95,7 +96,7 @@ class SetRequest:
         if self.spec.python is not None:
             return None
         path, how = self.other_python or (self.python, "which is in the repository")
-        return f"the tests run in the environment {quote_path(str(path))}, {how}; --python names another"
+        return say(f"the tests run in the environment {quote_path(str(path))}, {how}; [[--python]] names another")
 
 
 def _variables(options: Iterable[str]) -> dict[str, str]:
@@ -104,11 +105,11 @@ def _variables(options: Iterable[str]) -> dict[str, str]:
     for text in options:
         name, has_value, value = text.partition("=")
         if not _VARIABLE.fullmatch(name) or "\0" in value:
-            raise UserError("--env takes the name of a variable, or NAME=VALUE")
+            raise UserError("[[--env]] takes the name of a variable, or NAME=VALUE")
         if name in _RESERVED_VARIABLES:
-            raise UserError(f"--env {name}: the sandbox sets this variable itself; leave it out")
+            raise UserError(f"[[--env {name}]]: the sandbox sets this variable itself; leave it out")
         if not has_value and name not in os.environ:
-            raise UserError(f"--env {name}: there is no such variable; export it, or write {name}=VALUE")
+            raise UserError(f"[[--env {name}]]: there is no such variable; export it, or write {name}=VALUE")
         variables[name] = value if has_value else os.environ[name]
     return variables
 
@@ -117,10 +118,10 @@ def _kept_path(root: Path, history: History, argument: str) -> str:
     for path in (Path(os.path.normpath(root / argument)), Path(os.path.realpath(argument))):
         if path.is_relative_to(root) and (name := path.relative_to(root).as_posix()) in history.tracked:
             return name
-    advice = "pass its variables with --env instead"
+    advice = say("pass its variables with [[--env]] instead")
     if tracked := sorted(path for path in history.tracked if is_secret(Path(path).name)):
         advice = f"it tracks {', '.join(map(quote_path, tracked[:3]))}"
-    raise UserError(f"--keep-file {quote_path(argument)}: git tracks no such file; {advice}")
+    raise UserError(f"[[--keep-file {quote_path(argument)}]]: git tracks no such file; ", advice)
 
 
 def _test_path(root: Path, argument: str) -> str:
@@ -128,4 +129,4 @@ def _test_path(root: Path, argument: str) -> str:
     for path in (Path(os.path.realpath(root / argument)), Path(os.path.realpath(argument))):
         if path.is_relative_to(root) and path.exists():
             return f"./{path.relative_to(root)}"
-    raise UserError(f"--tests {quote_path(argument)} is not in the repository; name a file or a directory of it")
+    raise UserError(f"[[--tests {quote_path(argument)}]] is not in the repository; name a file or a directory of it")

@@ -12,6 +12,7 @@ from enum import StrEnum
 from pydantic import BaseModel
 
 from halo_forge._util.text import without_spaces
+from halo_forge.advice import say
 from halo_forge.tasks.function.jobs import Checkout
 from halo_forge.tasks.function.verifier import FunctionTestRun, project_and_function, run_tests
 from halo_forge.types import LimitOverrides, Problem
@@ -36,7 +37,7 @@ class Reason(StrEnum):
 
     UNDOCUMENTED = "no docstring"
     ONE_LINE = "written on one line"
-    OLDER = "older than --since"
+    OLDER = say("older than [[--since]]")
     UNTESTED = "no passing test runs it"
     COPIED = "its body has a copy"
     ORIGINAL_FAILS = "the original fails"
@@ -58,8 +59,8 @@ class Reason(StrEnum):
     NO_TEST_FAILS = "no test goes from failing to passing"
     CODE_NOT_TESTED = "no test runs the code that it changes"
     COPY_IS_TESTED = "its tests pass with a copy of the project"
-    REJECTED = "the model of --describe rejects it"
-    NOT_DESCRIBED = "the model of --describe gives no usable text"
+    REJECTED = say("the model of [[--describe]] rejects it")
+    NOT_DESCRIBED = say("the model of [[--describe]] gives no usable text")
     UNKNOWABLE = "its tests need an unstated name or text"
     MOCKS = "its tests mock a call that it introduces"
     FLAKY_TESTS = "its tests are flaky"

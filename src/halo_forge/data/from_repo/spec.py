@@ -10,7 +10,7 @@ from typing import Annotated, Self
 
 from pydantic import Field, model_validator
 
-from halo_forge.errors import UserError, option_of
+from halo_forge.errors import UserError
 from halo_forge.problems.selection import Selection
 from halo_forge.runs.fields import PathName, between, parsed_by, several
 from halo_forge.runs.spec import JudgingSettings
@@ -57,11 +57,11 @@ class FromRepoSettings(JudgingSettings, frozen=True):
     @model_validator(mode="after")
     def _fits_repositories(self) -> Self:
         for name in sorted(self.given().keys() & NOT_FOR_FROM_REPO):
-            raise UserError(f"{option_of(name)} is for judging answers, not for making a set; leave it out")
+            raise UserError(f"[[--{name}]] is for judging answers, not for making a set; leave it out")
         if self.test is not None and not self.test.strip():
-            raise UserError("--test is empty; give a command that runs the tests")
+            raise UserError("[[--test]] is empty; give a command that runs the tests")
         if self.fill_in is not None and self.asks_for_commits:
-            raise UserError("--fill-in makes gaps in Python functions; leave out the options for commits")
+            raise UserError("[[--fill-in]] makes gaps in Python functions; leave out the options for commits")
         self.selection()
         return self
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from pydantic import BaseModel
 
+from halo_forge.advice import say
 from halo_forge.data.from_repo.modules import Function
 from halo_forge.errors import UserError, pluralise, quote_path
 from halo_forge.sandbox.base import Command
@@ -70,7 +71,7 @@ def survey(checkout: Checkout, functions: Sequence[Function], paths: Sequence[st
     if len(finished) < total:
         _, detail = failure(execution, limits) or (None, "exit status 0")
         why = detail.partition("\n")[0]
-        notes.append(f"pytest ended after the test {finished[-1]['test']} ({why}); --tests chooses others")
+        notes.append(say(f"pytest ended after the test {finished[-1]['test']} ({why}); [[--tests]] chooses others"))
 
     tests, exceptions = _tests_and_exceptions(functions, passed)
     return Survey(
@@ -138,17 +139,17 @@ def _run_with_progress(checkout: Checkout, command: Command, listener: Listener)
 
 
 def _why_none_passes(checkout: Checkout, report: JobReport, execution: Execution) -> str:
-    advice = "check that the project's tests pass in the environment of --python"
+    advice = say("check that the project's tests pass in the environment of [[--python]]")
     if b"mesonpy" in checkout.tree.files.get("pyproject.toml", b""):
         advice = "projects of meson-python work only if their tests pass from the source files, without a build"
 
     if uncollected := report.lines_with("uncollected"):
         file = quote_path(uncollected[0]["uncollected"])
         why = _error_line(uncollected[0]["detail"])
-        return f"{file} can't be imported: {why}; {advice}"
+        return say(f"{file} can't be imported: {why}; ", advice)
     if report.value("collected") is None:
         why = _error_line(execution.stderr.decode(errors="replace"))
-        return f"pytest does not start: {why}; {advice}"
+        return say(f"pytest does not start: {why}; ", advice)
     if report.value("collected") == 0:
         return "pytest finds no tests; name the directory in which you run pytest"
     first = next(iter(report.lines_with("test")), {"test": "the first", "failure": "it ends pytest"})

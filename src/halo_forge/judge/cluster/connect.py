@@ -6,6 +6,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 
+from halo_forge.advice import say
 from halo_forge.judge.cluster.dispatch import Cluster, ClusterVerifier
 from halo_forge.judge.cluster.node import NodeJob
 from halo_forge.judge.cluster.ray_process import RayProcess, import_ray_nodes
@@ -20,7 +21,7 @@ def check_cluster(address: str, job: NodeJob, *, is_ray: bool) -> None:
     if is_ray:
         import_ray_nodes()
     else:
-        ServerCluster(read_urls(address, "--cluster"), job, problems={})
+        ServerCluster(read_urls(address, say("[[--cluster]]")), job, problems={})
 
 
 @contextmanager
@@ -38,7 +39,7 @@ def open_cluster(
     with ExitStack() as stack:
         cluster: Cluster
         if not is_ray:
-            cluster = ServerCluster(read_urls(address, "--cluster"), job, problems_by_id)
+            cluster = ServerCluster(read_urls(address, say("[[--cluster]]")), job, problems_by_id)
         else:
             cluster = stack.enter_context(closing(RayProcess(address, job, problems_by_id, cancel)))
         verifier = stack.enter_context(closing(ClusterVerifier(local, cluster, cancel)))

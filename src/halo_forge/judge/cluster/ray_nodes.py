@@ -51,9 +51,9 @@ def joined(address: str) -> Iterator[None]:
         why = "no Ray runs on this machine; start it, or name a cluster's head as HOST:PORT"
         if address != AUTO:
             why = f"{first_line(error)} (for a server of halo-forge serve, write http://{address})"
-        raise UserError(f"--cluster {quote(address)}: {why}") from error
+        raise UserError(f"[[--cluster {quote(address)}]]: {why}") from error
     except (RayError, RuntimeError, ValueError, TimeoutError) as error:
-        raise UserError(f"--cluster {quote(address)}: {first_line(error)}") from error
+        raise UserError(f"[[--cluster {quote(address)}]]: {first_line(error)}") from error
     finally:
         if threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGTERM, sigterm_handler)
@@ -69,11 +69,11 @@ def _check_address(address: str) -> None:
         return
     host, colon, port = address.rpartition(":")
     if not (host and colon and port.isdecimal()) or "/" in address:
-        raise UserError(f"--cluster {quote(address)}: give HOST:PORT of the cluster's head, or auto")
+        raise UserError(f"[[--cluster {quote(address)}]]: give HOST:PORT of the cluster's head, or auto")
     try:
         socket.create_connection((host.strip("[]"), int(port)), _CONNECT_TIMEOUT_S).close()
     except (OSError, OverflowError) as error:
-        raise UserError(f"--cluster {quote(address)}: nothing answers there ({error}); see 'ray status'") from None
+        raise UserError(f"[[--cluster {quote(address)}]]: nothing answers there ({error}); see 'ray status'") from None
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,13 +31,13 @@ _END_TIMEOUT_S = 5.0  # shorter than the minute that Ray's client would wait for
 def import_ray_nodes() -> ModuleType:
     """Import and return `halo_forge.judge.cluster.ray_nodes`. Raises `UserError` if Ray is not installed."""
     if container_host() is not None:
-        raise UserError("the container cannot join a Ray cluster; give --cluster the URLs of halo-forge serve")
+        raise UserError("the container cannot join a Ray cluster; give [[--cluster]] the URLs of halo-forge serve")
     os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"  # Ray must not start a cluster by itself; it reads this on import
     try:
         return import_module("halo_forge.judge.cluster.ray_nodes")
     except ModuleNotFoundError as error:
         advice = missing_build("cluster") or f"run: {pip_install('halo-forge[cluster]')}"
-        raise UserError(f"--cluster needs {error.name}; {advice}") from error
+        raise UserError(f"[[--cluster]] needs {error.name}; {advice}") from error
 
 
 class RayProcess:
@@ -57,8 +57,8 @@ class RayProcess:
                 yield RayJudgeProxy(self._child, *judge_info)
         except HostLost as error:
             raise ClusterLost(
-                f"the connection to the Ray cluster {quote(self._address)} has ended. Finished work is kept: to "
-                "resume, repeat the command when 'ray status' shows the cluster again, or without --cluster"
+                f"the connection to the Ray cluster {quote(self._address)} has ended. Finished work is kept: "
+                "to resume, repeat the command when 'ray status' shows the cluster again, or without [[--cluster]]"
             ) from error
 
     def close(self) -> None:

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 import httpx2
 
 from halo_forge._util.processes.closing import on_failure
+from halo_forge.advice import say
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line, option_of
 from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, SampleToJudge
 from halo_forge.judge.cluster.node import Installation, NodeJob
@@ -40,11 +41,11 @@ class ServerCluster:
     def __init__(self, addresses: Sequence[str], job: NodeJob, problems: Mapping[str, Problem]) -> None:
         """Raise `UserError` for settings that servers can't apply."""
         config = job.config
-        option = "--unsafe" if config.unsafe else _unsupported_option(config.changed())
+        option = say("[[--unsafe]]") if config.unsafe else _unsupported_option(config.changed())
         if option is not None:
-            raise UserError(f"{option} is not for servers that judge; leave it out")
+            raise UserError(option, " is not for servers that judge; leave it out")
         if config.sandbox != AUTO:
-            raise UserError("--sandbox is not for servers that judge; give it to halo-forge serve")
+            raise UserError("[[--sandbox]] is not for servers that judge; give it to halo-forge serve")
         limits = config.limits
         sendable_limits = replace(Limits(), cpu_s=limits.cpu_s, memory_mb=limits.memory_mb)  # the rest are defaults
         if sendable_limits != limits:
@@ -87,7 +88,7 @@ class ServerJudge:
             if difference is not None:
                 raise ToolchainError(difference)
             if (option := _unsupported_option(server["settings"])) is not None:
-                raise ToolchainError(f"it was started with {option}")
+                raise ToolchainError(say("it was started with ", option))
         self.cpus = server["workers"]
         return str(server["sandbox"])
 

@@ -12,6 +12,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError
 from halo_forge.models.base import common_prefix_len
 from halo_forge.models.llamacpp.build import RunningModel, ServerPlan
@@ -65,11 +66,11 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
         if [token for token, _ in server.tokenize(PROBE)] != model.encode_answer(PROBE):
             differences.append("tokenizer: the file splits a text into other tokens than the model")
         if (found := _prompt_difference(server, model, header.has_chat_template, prompts.variables)) is not None:
-            differences.append(f"chat template: {found}")
+            differences.append(say("chat template: ", found))
         remarks: list[str] = []
         if header.has_chat_template and model.can_chat and prompts.choice.style is not model.style:
             message = f"the file gets {prompts.choice.style} prompts by default, and the model {model.style} prompts"
-            remarks.append(f"prompt style: {message}; run the file with --prompt-style {model.style}")
+            remarks.append(say(f"prompt style: {message}; run the file with [[--prompt-style {model.style}]]"))
         for token in sorted(model.eos_token_ids):
             if not _stops_at_token(server, token):
                 message = f"end token: the model stops at {model.token_text(token)!r}, and the file does not"
@@ -93,7 +94,7 @@ def _prompt_difference(
         try:
             text = server.render(prompt.message_dicts(), variables, name)
         except ModelError as error:
-            return f"in the file, {error}"
+            return say("in the file, ", error)
         found = _token_difference(model, model.encode(prompt), server.prompt_tokens(text), server, name)
         if found is not None:
             return found

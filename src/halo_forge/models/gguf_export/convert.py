@@ -12,6 +12,7 @@ from typing import Any
 import gguf
 
 from halo_forge._util.caching.cache import free_bytes
+from halo_forge.advice import say
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.gguf_export.tokenizer import NeedsConverter
@@ -101,7 +102,7 @@ def _fetch_converter(tools: LlamaCppTools, model: Path, reason: str) -> None:
     try:
         tools.converter()
     except ModelError as error:
-        raise ModelError(f"{model}: {reason}, so {error}") from error
+        raise ModelError(f"{model}: ", reason, ", so ", error) from error
 
 
 def _style_options(directory: Path, folder: Path) -> list[str]:
@@ -161,7 +162,7 @@ def _check_loads(file: Path, model: Path, tools: LlamaCppTools) -> None:
         LoadedModel(ServerPlan(file)).close()
     except ModelError as error:
         reason = str(error).replace(str(file), f"the file that {CONVERTER} made of {model}")
-        advice = "; without --llama-cpp, and with no converter on the PATH, one of the right version is used"
+        advice = say("; without [[--llama-cpp]], and with no converter on the PATH, one of the right version is used")
         raise ModelError(reason + (advice if tools.has_own_converter else "")) from error
 
 
@@ -180,7 +181,7 @@ def _check_disk_space(folder: Path, needed: float) -> None:
     if (free := free_bytes(folder)) < needed:
         raise ModelError(
             f"{folder} has room for {free / 1e9:.1f} GB, and the export needs about {needed / 1e9:.1f} GB while it "
-            "runs; make room, or choose another --output"
+            "runs; make room, or choose another [[--output]]"
         )
 
 

@@ -19,6 +19,7 @@ from pathlib import Path
 from halo_forge._util.caching.cache import cached_directory
 from halo_forge._util.image_parts import require_parts
 from halo_forge._util.processes.child import run_child
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, did_you_mean, last_line, os_errors, pip_install, stop_if_cancelled
 from halo_forge.models.hardware.gpu import machine_gpu
 from halo_forge.models.hardware.gpu_advice import install_extra
@@ -41,7 +42,9 @@ def bundled_converter() -> Path:
     try:
         return cached_directory("llamacpp", version("xllamacpp"), fetch, ModelError, "converter") / CONVERTER
     except ModelError as error:
-        raise ModelError(f"this export needs {CONVERTER}: {error}; give a clone with --llama-cpp DIR") from error
+        raise ModelError(
+            f"this export needs {CONVERTER}: ", error, "; give a clone with [[--llama-cpp DIR]]"
+        ) from error
 
 
 def _install_quantizer() -> str:
@@ -70,9 +73,13 @@ class LlamaCppTools:
         if quantizer and not self.has_quantizer:
             missing.append(f"llama.cpp's {QUANTIZER}, which is not on the PATH")
             commands.append(_install_quantizer())
-            otherwise = " (--llama-cpp DIR takes a release, and --quantization Q8_0 without --imatrix needs none)"
+            otherwise = say(
+                " ([[--llama-cpp DIR]] takes a release, and [[--quantization Q8_0]] without [[--imatrix]] needs none)"
+            )
         if missing:
-            raise ModelError(f"exporting a model needs {', '.join(missing)}{otherwise}; run: {' && '.join(commands)}")
+            raise ModelError(
+                f"exporting a model needs {', '.join(missing)}", otherwise, f"; run: {' && '.join(commands)}"
+            )
 
     @property
     def has_quantizer(self) -> bool:
@@ -88,8 +95,8 @@ class LlamaCppTools:
         types = _QUANT_TYPE.findall(self._run([self._quantizer(), "--help"])[1].decode(errors="replace"))
         if types and quantization not in types:
             raise ModelError(
-                f"--quantization {quantization} is unknown to {QUANTIZER}{did_you_mean(quantization, types)}; there "
-                f"are {', '.join(types)}"
+                f"[[--quantization {quantization}]] is unknown to {QUANTIZER}{did_you_mean(quantization, types)}; "
+                f"there are {', '.join(types)}"
             )
 
     def quantize(self, source: Path, target: Path, quantization: str, imatrix: Path | None) -> None:
@@ -101,7 +108,7 @@ class LlamaCppTools:
         if status:
             if imatrix is None and re.search(rb"importance matrix|imatrix", log):
                 raise ModelError(
-                    f"{quantization} needs an importance matrix; make one with llama-imatrix, and give --imatrix"
+                    f"{quantization} needs an importance matrix; make one with llama-imatrix, and give [[--imatrix]]"
                 )
             raise ModelError(f"{QUANTIZER} failed: {_last_error(log, status)}")
 

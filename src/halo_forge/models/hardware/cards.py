@@ -7,6 +7,7 @@ import os
 from collections.abc import Callable, Mapping
 from typing import Literal
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, UserError, pluralise
 from halo_forge.models.base import gc_paused, limit_openmp_spinning
 from halo_forge.types.events import Listener, Note
@@ -22,7 +23,7 @@ def parse_gpus(given: object) -> GpuChoice:
     if text == "all":
         return "all"
     if not text.isdecimal() or int(text) < 1:
-        raise UserError(f"--gpus {text}: give a number from 1, or all; {_CUDA} chooses which GPUs are used")
+        raise UserError(f"[[--gpus {text}]]: give a number from 1, or all; {_CUDA} chooses which GPUs are used")
     return int(text)
 
 
@@ -37,7 +38,9 @@ def card_count() -> int:
     return int(torch.cuda.device_count())
 
 
-def chosen_count(gpus: GpuChoice, count: Callable[[], int], option: str = "--gpus", finder: str = "torch") -> int:
+def chosen_count(
+    gpus: GpuChoice, count: Callable[[], int], option: str = say("[[--gpus]]"), finder: str = "torch"
+) -> int:
     """The number that `gpus` means, which is 1 for a CPU. Raises `ModelError` if `count` finds fewer."""
     if gpus is None or gpus == 1:
         return 1
@@ -57,7 +60,7 @@ def cards_per_replica(engine_options: Mapping[str, str]) -> int | None:
 
 
 def idle_note(used: int, found: int) -> str | None:
-    return f"this leaves {found - used} of {found} GPUs idle; --gpus all uses them" if used < found else None
+    return say(f"this leaves {found - used} of {found} GPUs idle; [[--gpus all]] uses them") if used < found else None
 
 
 def card_variables(environment: Mapping[str, str], positions: range) -> dict[str, str]:
@@ -90,10 +93,11 @@ def check_launcher(gpus: GpuChoice, listener: Listener, *, trains: bool) -> None
 
     if tasks == "1" or gpus == 1:
         return
-    option = "--gpus all (or --train-gpus N)" if trains else "--gpus all"
-    message = (
-        f"{launcher} has started {tasks} tasks, but halo-forge starts its own processes; run it once with "
-        f"{option}, or give --gpus 1 if each task has a run of its own"
+    option = say("[[--gpus all]] (or [[--train-gpus N]])") if trains else say("[[--gpus all]]")
+    message = say(
+        f"{launcher} has started {tasks} tasks, but halo-forge starts its own processes; run it once with ",
+        option,
+        ", or give [[--gpus 1]] if each task has a run of its own",
     )
     if trains and launcher == "torchrun":
         raise UserError(message)

@@ -17,6 +17,7 @@ from pathlib import Path
 from halo_forge._util.caching.cache import free_bytes
 from halo_forge._util.image_parts import require_parts
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, missing_build, pip_command, pip_install
 from halo_forge.host import container_host
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, runs_on_this_cpu
@@ -160,7 +161,7 @@ def unused_gpu_warning(sampler: Engine | Sampler, is_usable: Callable[[], bool])
         return None
     subject = f"engine {sampler.info.engine}"
     if is_usable():
-        return _warning(gpu, subject, "to use it, leave --engine out")
+        return _warning(gpu, subject, say("to use it, leave [[--engine]] out"))
     if sampler.info.engine not in GGUF_ENGINES:
         return torch_on_cpu_warning(subject)
     platform = "CUDA" if gpu.vendor is Vendor.NVIDIA else "ROCm"
@@ -174,8 +175,8 @@ def torch_on_cpu_warning(subject: str) -> str | None:
         return None
     torch = try_torch()
     remedy = torch_remedy(gpu, torch) or "see `halo-forge doctor`"
-    return _warning(gpu, subject, f"torch {torch.version} says: {torch.reason}; to use the GPU: {remedy}")
+    return _warning(gpu, subject, say(f"torch {torch.version} says: ", torch.reason, f"; to use the GPU: {remedy}"))
 
 
 def _warning(gpu: MachineGpu, subject: str, advice: str) -> str:
-    return f"this machine has {gpu}, and {subject} runs on the CPU; {advice}"
+    return say(f"this machine has {gpu}, and {subject} runs on the CPU; ", advice)

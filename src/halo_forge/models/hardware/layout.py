@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, pluralise
 from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.models.hardware.cards import GpuChoice, cards_per_replica, chosen_count
@@ -96,7 +97,7 @@ def plan_layout(model: ModelDescription, machine: Machine, engine: EngineChoice)
 
     if (each := cards_per_replica(engine.options)) is not None:
         if count % each and engine.gpus not in (None, "all"):
-            raise ModelError(f"--gpus {count}: each replica is split over {each} GPUs; give a multiple of that")
+            raise ModelError(f"[[--gpus {count}]]: each replica is split over {each} GPUs; give a multiple of that")
         return Layout(Layout.even(max(1, count // each), each).groups, options, weights <= each * max(memory))
     if is_gguf:
         return Layout(_llama_cpp_groups(weights, memory[:count]))
@@ -142,9 +143,9 @@ def context_shortage(model: ModelDescription, machine: Machine, engine: EngineCh
     if (tokens := bisect_right(range(1, longest + 1), room, key=model.cache.bytes_for)) == longest:
         return None
     if tokens < _USUAL_TOKENS:
-        return f"the weights leave hardly any room for sampling in {_title(cards)}; {otherwise}"
+        return say(f"the weights leave hardly any room for sampling in {_title(cards)}; ", otherwise)
     left = f"the weights leave room for about {tokens // 100 * 100:,} tokens in {_title(cards)}"
-    return f"{left}, so longer answers can't be finished; the limit is {longest:,}, and --max-tokens lowers it"
+    return say(f"{left}, so longer answers can't be finished; the limit is {longest:,}, and [[--max-tokens]] lowers it")
 
 
 def sampling_shortage(model: ModelDescription, machine: Machine, engine: EngineChoice, otherwise: str) -> str | None:
@@ -154,11 +155,11 @@ def sampling_shortage(model: ModelDescription, machine: Machine, engine: EngineC
 
     advice = otherwise
     if plan_layout(model, machine, EngineChoice("vllm", "all", tokens=engine.tokens)).fits:
-        advice = "give --gpus all" if engine.name == "vllm" else "give --engine vllm --gpus all"
-        advice += " without an --engine-option that splits it" if cards_per_replica(engine.options) else ""
+        advice = say("give [[--gpus all]]") if engine.name == "vllm" else say("give [[--engine vllm]] [[--gpus all]]")
+        advice += say(" without an [[--engine-option]] that splits it") if cards_per_replica(engine.options) else ""
     weights = format_bytes(model.bytes_in(layout.options["dtype"]))
     cards = _title([machine.cards[card].memory for card in layout.groups[0]])
-    return f"the model's {weights} will not fit into {cards} for sampling; {advice}"
+    return say(f"the model's {weights} will not fit into {cards} for sampling; ", advice)
 
 
 def _title(memory: Sequence[int]) -> str:

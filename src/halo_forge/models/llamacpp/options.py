@@ -77,15 +77,15 @@ class LlamaOptions:
             name = _OPTION_ALIASES.get(name, name)
             if name not in keys:
                 raise ModelError(
-                    f"--engine-option {quote(key)}{did_you_mean(name, keys)}: llama.cpp takes {', '.join(keys)}"
+                    f"[[--engine-option {quote(key)}]]{did_you_mean(name, keys)}: llama.cpp takes {', '.join(keys)}"
                 )
             if name in values:
-                raise ModelError(f"--engine-option {name} is given twice; give it once")
+                raise ModelError(f"[[--engine-option {name}]] is given twice; give it once")
             values[name] = _parse_value(name, text)
         is_cache_quantized = CACHE_BYTES[values.get("cache_type", "f16")] < CACHE_BYTES["f16"]
         if is_cache_quantized:
             if values.get("flash_attention") is False:
-                raise ModelError("--engine-option: a quantised cache_type needs flash_attention=on")
+                raise ModelError("[[--engine-option]]: a quantised cache_type needs flash_attention=on")
             values["flash_attention"] = True
         return cls(**values)
 
@@ -127,7 +127,7 @@ def _template_file(text: str) -> Path:
         path.read_text("utf-8")
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else "it is not text in UTF-8"
-        raise ModelError(f"--engine-option chat_template={quote(text)}: {why}; name a Jinja file") from None
+        raise ModelError(f"[[--engine-option chat_template={quote(text)}]]: {why}; name a Jinja file") from None
     return path
 
 
@@ -135,7 +135,9 @@ def _split_args(text: str) -> tuple[str, ...]:
     try:
         return tuple(map(os.path.expanduser, shlex.split(text)))
     except ValueError as error:
-        raise ModelError(f"--engine-option args={quote(text)}: {str(error).lower()}; write it as for a shell") from None
+        raise ModelError(
+            f"[[--engine-option args={quote(text)}]]: {str(error).lower()}; write it as for a shell"
+        ) from None
 
 
 def _parse_value(name: str, text: str) -> object:
@@ -158,4 +160,4 @@ def _parse_value(name: str, text: str) -> object:
         if text in _BOOLEANS:
             return _BOOLEANS[text]
         advice = "on or off"
-    raise ModelError(f"--engine-option {name}={quote(text)}: give {advice}")
+    raise ModelError(f"[[--engine-option {name}={quote(text)}]]: give {advice}")

@@ -33,6 +33,7 @@ import httpx2
 from halo_forge._util.processes.child import Child
 from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.processes.hangs import HangWatch
+from halo_forge.advice import say
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, ModelError, first_line, last_line
 from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.llamacpp.build import (
@@ -75,7 +76,7 @@ _INTEGRATED_GPU_NAME = re.compile(
 
 def build() -> Build:
     """Read the version and GPUs of the ``llama-server`` on the ``PATH``. Raises `EngineUnfit` if none works."""
-    program = _find_program("leave --engine out")
+    program = _find_program(say("leave [[--engine]] out"))
     version_line = re.search(r"^version: (.*)", _run_with_option(program, "--version"), re.MULTILINE)
     version = "-".join(re.findall(r"[\w.]+", version_line[1])) if version_line else "0"
     files = _config_files()
@@ -92,13 +93,13 @@ def build() -> Build:
 
 def check_user_args(args: Sequence[str]) -> None:
     """Raise `ModelError` if ``--engine-option args=…`` has a flag that the server must not get."""
-    check_args(args, _run_with_option(_find_program("leave --engine-option args out"), "--help"))
+    check_args(args, _run_with_option(_find_program(say("leave [[--engine-option args]] out")), "--help"))
 
 
 def _find_program(alternative: str) -> str:
     if (program := shutil.which(NAME)) is None:
         raise EngineUnfit(
-            f"there is no {NAME} on the PATH; install llama.cpp (see halo-forge manual engines), or {alternative}"
+            f"there is no {NAME} on the PATH; install llama.cpp (see halo-forge manual engines), or ", alternative
         )
     return program
 
@@ -244,8 +245,12 @@ def _load(program: str, is_old_build: bool, plan: ServerPlan, cancel: threading.
         model.close()
         if "bind" not in reason:  # only a port that was taken is worth another attempt
             break
-    advice = "check --engine-option args" if plan.options.args else "to try another build, add --engine llamacpp"
-    raise ModelError(f"{program} cannot load {plan.path} ({reason}); {advice}")
+    advice = (
+        say("check [[--engine-option args]]")
+        if plan.options.args
+        else say("to try another build, add [[--engine llamacpp]]")
+    )
+    raise ModelError(f"{program} cannot load {plan.path} ({reason}); ", advice)
 
 
 def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[str]:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from halo_forge.advice import offer
+from halo_forge.advice import offer, say
 from halo_forge.errors import TemplateRefused
 from halo_forge.host import shell_quote
 from halo_forge.models.base import SamplingSettings
@@ -26,7 +26,9 @@ def tool_advice(template: str) -> str:
     asks_for_tagged_calls = "<|im_start|>" in template and "<tool_call>" in template
     if asks_for_tagged_calls and "tool_calls" not in template:
         option = shell_quote(f"chat_template={CHATML_TOOLS}")
-        return f"its chat template never prints a call, so llama.cpp can't parse one; add --engine-option {option}"
+        return say(
+            f"its chat template never prints a call, so llama.cpp can't parse one; add [[--engine-option {option}]]"
+        )
     return "give it a chat template that handles tools " + offer(
         "with [[--engine-option chat_template=FILE]]", otherwise=OWN_TEMPLATE
     )

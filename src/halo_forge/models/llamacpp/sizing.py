@@ -38,7 +38,7 @@ def longest_context(chosen: int | None, needed: int, max_context: int | None) ->
         return min(needed, max_context or _DEFAULT_CONTEXT)
     if max_context is not None and chosen > max_context:  # llama.cpp would silently shorten it
         raise ModelError(
-            f"--engine-option context={chosen}: the model has a context of {max_context}; give that or less"
+            f"[[--engine-option context={chosen}]]: the model has a context of {max_context}; give that or less"
         )
     return chosen
 

@@ -10,9 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError
 
-_SAMPLING = "halo-forge sets and records the sampling; give its own options, such as --temperature"
+_SAMPLING = say("halo-forge sets and records the sampling; give its own options, such as [[--temperature]]")
 # A pattern for a flag's long name -> why it is refused.
 _REFUSED = {
     r"host|port|reuse-port|path|api-.*|ssl-.*|cors-.*|rpc|props|tools.*|agent|.*mcp.*|(web)?ui.*|media-path|models-.*"
@@ -21,13 +22,15 @@ _REFUSED = {
         "the result would name another model than the one that answers; start the server yourself, and give its URL"
     ),
     r"hf-token": "the result would record the token; set HF_TOKEN",
-    r"ctx-size|kv-unified-per-slot": "give --engine-option context=N, which counts for each sample",
-    r"parallel": "give --engine-option slots=N",
-    r"(no-)?kv-unified": "give --engine-option kv_unified=on or off",
-    r"chat-template.*|no-jinja|skip-chat-parsing": "give --engine-option chat_template=FILE, or --thinking",
-    r"reasoning.*": "give --thinking, --think-budget or --reasoning-effort",
+    r"ctx-size|kv-unified-per-slot": say("give [[--engine-option context=N]], which counts for each sample"),
+    r"parallel": say("give [[--engine-option slots=N]]"),
+    r"(no-)?kv-unified": say("give [[--engine-option kv_unified=on]] or off"),
+    r"chat-template.*|no-jinja|skip-chat-parsing": say(
+        "give [[--engine-option chat_template=FILE]], or [[--thinking]]"
+    ),
+    r"reasoning.*": say("give [[--thinking]], [[--think-budget]] or [[--reasoning-effort]]"),
     r"predict|reverse-prompt|special|context-shift|embeddings?|rerank": (
-        "it would change where answers end or what they contain; give --max-tokens or --stop"
+        say("it would change where answers end or what they contain; give [[--max-tokens]] or [[--stop]]")
     ),
     r"log-.*|help|version": "halo-forge reads the server's output",
 }
@@ -45,7 +48,7 @@ def check_args(args: Sequence[str], help_text: str) -> None:
         if "sampling" in section and _ONLY_FOR_SPEED not in spellings:
             reasons.append(_SAMPLING)
         if reasons:
-            raise ModelError(f"--engine-option args: {flag} is not passed on: {reasons[0]}")
+            raise ModelError(f"[[--engine-option args]]: {flag} is not passed on: ", reasons[0])
 
 
 def has_draft_model(args: Sequence[str], help_text: str) -> bool:

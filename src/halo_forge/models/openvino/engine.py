@@ -64,7 +64,7 @@ class OpenVinoEngine(DecoderEngine):
         weights = resolve(path)
         config = read_config(weights)
         if (reason := export_obstacle(weights, config)) is not None:
-            raise EngineUnfit(f"engine openvino cannot run {path}: {reason}; try --engine transformers")
+            raise EngineUnfit(f"engine openvino cannot run {path}: {reason}; try [[--engine transformers]]")
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         info = weights.info(name, source, "openvino", openvino.get_version(), "cpu float32", deterministic=True)
         export_once = cache(lambda: export_graph(weights, str(info.sha256)))

@@ -32,6 +32,7 @@ from transformers.masking_utils import ALL_MASK_ATTENTION_FUNCTIONS
 from transformers.modeling_utils import ALL_ATTENTION_FUNCTIONS
 
 from halo_forge._util.caching.cache import cached_directory, evict
+from halo_forge.advice import say
 from halo_forge.errors import EngineUnfit, first_line
 from halo_forge.models.openvino.graph import GRAPH, LAYERS, Graph, Layer
 from halo_forge.models.prompts.prompting import not_finite_error
@@ -51,7 +52,7 @@ _STATIC_ROPE_TYPES = {"default", "linear", "llama3", "yarn", "proportional"}  # 
 _MAX_MEMORY_FRACTION = 0.4  # of all memory, for float32 weights; an export holds both the graph and torch's model
 _CHECK_TOKENS, _MAX_CHECK_TOKENS = 48, 1200  # length of the input on which a graph is compared with torch
 _MAX_LOGPROB_ERROR = 0.01  # nats; float32 rounding causes less than a hundredth of this
-_REMEDY = "try --engine transformers"
+_REMEDY = say("try [[--engine transformers]]")
 
 
 def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
@@ -91,8 +92,9 @@ def _export(weights: Checkpoint, directory: Path) -> None:
     difference = (actual.log_softmax(-1) - expected.log_softmax(-1)).abs().max().item()
     if math.isnan(difference) or difference > _MAX_LOGPROB_ERROR:
         raise EngineUnfit(
-            f"engine openvino is wrong for {weights.path}: its log-probabilities are up to {difference:.2g} "
-            f"from torch's ({layer_count} layers); {_REMEDY}"
+            f"engine openvino is wrong for {weights.path}: "
+            f"its log-probabilities are up to {difference:.2g} from torch's ({layer_count} layers); ",
+            _REMEDY,
         )
     _evict_old_graphs(directory)
 
@@ -148,9 +150,9 @@ def _save_graph(model: Any, directory: Path) -> int:
         raise _export_error(error) from error
     if unsupported:
         names = ", ".join(sorted(unsupported))
-        raise EngineUnfit(f"engine openvino does not support attention with {names}; {_REMEDY}")
+        raise EngineUnfit(f"engine openvino does not support attention with {names}; ", _REMEDY)
     if len(layers) != model.config.get_text_config().num_hidden_layers:
-        raise EngineUnfit(f"engine openvino cannot export this model: its attention is of an unusual kind; {_REMEDY}")
+        raise EngineUnfit("engine openvino cannot export this model: its attention is of an unusual kind; ", _REMEDY)
     try:
         openvino.save_model(graph, directory / GRAPH, compress_to_fp16=False)
     except RuntimeError as error:  # OpenVINO raises this instead of OSError
@@ -197,7 +199,7 @@ def _export_error(error: Exception) -> EngineUnfit:
     versions = ", ".join(f"{package} {version(package)}" for package in ("openvino", "torch", "transformers"))
     return EngineUnfit(
         f"engine openvino cannot export this model with {versions}: {reason}; "
-        "try the versions in halo-forge's constraints.txt, or skip the export with --engine transformers"
+        "try the versions in halo-forge's constraints.txt, or skip the export with [[--engine transformers]]"
     )
 
 

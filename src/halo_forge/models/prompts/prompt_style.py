@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompts import prompting
@@ -37,7 +38,7 @@ _OUTPUT_LAYERS = ("lm_head.weight", "embed_tokens.weight", "tok_embeddings.weigh
 _FLOAT_TYPES = ("F32", "F16", "BF16")  # these have the same names in safetensors and in GGUF
 _MAX_COMPARED_ROWS = 512
 _BASE_MODEL_NAME = re.compile(r"[-_:]base\b", re.IGNORECASE)  # Qwen3-4B-Base or qwen2.5-coder:7b-base
-_TRY_COMPLETION = "try --prompt-style completion"
+_TRY_COMPLETION = say("try [[--prompt-style completion]]")
 # A token counts as untrained if its row is this close to that of another special token, relative to its length. The
 # distance is 0.01 and 0.07 for SmolLM2's base models, and 0.14 and 0.16 for their chat versions.
 MAX_UNTRAINED_DISTANCE = 0.1
@@ -82,7 +83,7 @@ def with_name_warning(choice: PromptChoice | None, source: str) -> PromptChoice 
 
 
 def _unsuitable(reason: str, advice: str) -> str:
-    return f"chat prompts may not suit this model: {reason}; {advice}"
+    return say("chat prompts may not suit this model: ", reason, "; ", advice)
 
 
 def choose(
@@ -103,7 +104,9 @@ def choose(
         return PromptChoice(style, "the problems have a gap to fill")
     if settings.prompt_style is not PromptStyle.AUTO:
         is_from_protocol = protocol is not None and protocol.prompt_style is style
-        return PromptChoice(style, "the protocol has them" if is_from_protocol else "--prompt-style asks for them")
+        return PromptChoice(
+            style, "the protocol has them" if is_from_protocol else say("[[--prompt-style]] asks for them")
+        )
     if style is PromptStyle.COMPLETION or evidence is None:
         return by_template
     detected = evidence()
@@ -111,10 +114,10 @@ def choose(
         return replace(by_template, warning=detected.warning)
     # It is a base model with a chat template. Some settings give it chat prompts anyway, with a warning.
     if (option := prompting.option_for_chat(settings)) is not None:
-        reason, advice = f"{option} needs them", "a chat model would do better"
+        reason, advice = say(option, " needs them"), "a chat model would do better"
     elif protocol is not None or settings.uses_prompt_revision_1:
-        cause = "revision 1" if protocol is None else f"--protocol {protocol.name}"
-        reason, advice = f"{cause} gives them to every model with a chat template", _TRY_COMPLETION
+        cause = "revision 1" if protocol is None else say(f"[[--protocol {protocol.name}]]")
+        reason, advice = say(cause, " gives them to every model with a chat template"), _TRY_COMPLETION
     else:
         return detected
     return PromptChoice(style, reason, warning=_unsuitable(detected.reason, advice))

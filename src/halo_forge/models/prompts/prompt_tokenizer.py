@@ -9,7 +9,7 @@ from functools import cached_property, partial
 from typing import Any
 
 from halo_forge._util.verbose import show_once
-from halo_forge.advice import offer
+from halo_forge.advice import offer, say
 from halo_forge.answers.extract.early_stop import POSSIBLE_END
 from halo_forge.errors import ModelError, TemplateRefused, first_line
 from halo_forge.models.base import SamplingSettings
@@ -107,7 +107,9 @@ class PromptTokenizer:
             choice = replace(choice, date=recorded_date(ChatTemplate(str(self._tokenizer.chat_template))))
         rendered = self._render_test_question(self.settings.template_arguments)
         if rendered is not None and QUESTION[0]["content"] not in rendered:  # as some vision templates do
-            return replace(choice, warning="the chat template leaves the question out; give --prompt-style completion")
+            return replace(
+                choice, warning=say("the chat template leaves the question out; give [[--prompt-style completion]]")
+            )
         return choice
 
     def _render_test_question(self, variables: JSONObject) -> str | None:
@@ -141,7 +143,7 @@ class PromptTokenizer:
         if prompt.answer_start:
             options |= {"add_generation_prompt": False, "continue_final_message": True}
         messages, about = prompt.message_dicts(encode_arguments=False), f"problem '{prompt.id}'"
-        return self._apply_template(messages, about, "see --system-prompt", tokenize=tokenize, **options)
+        return self._apply_template(messages, about, say("see [[--system-prompt]]"), tokenize=tokenize, **options)
 
     def _render_with(self, messages: list[JSONObject], variables: JSONObject, about: str) -> str:
         return str(self._apply_template(messages, about, "see its model card", **variables))
@@ -158,7 +160,7 @@ class PromptTokenizer:
                 defaults["chat_template"] = template.at_fixed_date().source
             return self._tokenizer.apply_chat_template(messages, **defaults | options)
         except Exception as error:  # a template is third-party code and may raise anything
-            raise TemplateRefused(f"the chat template refused {about}: {first_line(error)}; {advice}") from error
+            raise TemplateRefused(f"the chat template refused {about}: {first_line(error)}; ", advice) from error
 
     def encode(self, prompt: Prompt) -> list[int]:
         show_once("the first prompt", lambda: repr(self.render(prompt)))

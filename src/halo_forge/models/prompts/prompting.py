@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from halo_forge.advice import say
 from halo_forge.answers.extract.early_stop import POSSIBLE_END
 from halo_forge.errors import ModelError, TemplateRefused
 from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
@@ -49,19 +50,19 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
     protocol = settings.protocol
     option = option_for_chat(settings) if style is PromptStyle.COMPLETION else None
     if protocol is not None and protocol.prompt_style is PromptStyle.CHAT and model_style is PromptStyle.COMPLETION:
-        option = f"--protocol {protocol.name}"
+        option = say(f"[[--protocol {protocol.name}]]")
     if option is not None:
-        raise ModelError(f"{option} needs chat prompts, and this model gets completion prompts; leave it out")
+        raise ModelError(option, " needs chat prompts, and this model gets completion prompts; leave it out")
     return style
 
 
 def option_for_chat(settings: SamplingSettings) -> str | None:
     """An option in use that needs chat prompts; ``None`` if there is none."""
     chat_options = {
-        "--think-budget": settings.think_budget,
-        "--thinking": settings.thinking,
-        "--reasoning-effort": settings.reasoning_effort,
-        "--tries": settings.tries,
+        say("[[--think-budget]]"): settings.think_budget,
+        say("[[--thinking]]"): settings.thinking,
+        say("[[--reasoning-effort]]"): settings.reasoning_effort,
+        say("[[--tries]]"): settings.tries,
     }
     return next((option for option, value in chat_options.items() if value is not None), settings.needs_chat)
 
@@ -78,7 +79,11 @@ def check_thinking_options(
         return
 
     def render_question(given: SamplingSettings) -> str:
-        return render([{"role": "user", "content": "?"}], given.template_arguments, "--thinking or --reasoning-effort")
+        return render(
+            [{"role": "user", "content": "?"}],
+            given.template_arguments,
+            say("[[--thinking]] or [[--reasoning-effort]]"),
+        )
 
     def render_with(**changes: Any) -> str | None:
         try:
@@ -89,8 +94,8 @@ def check_thinking_options(
     actual = render_question(settings)  # an option is ignored if another value gives the same prompt
     if settings.thinking is not None and render_with(thinking=not settings.thinking) == actual:
         has_levels = render_with(reasoning_effort="high") != render_with(reasoning_effort="none")
-        advice = "give --reasoning-effort instead" if has_levels else "leave the option out"
-        raise ModelError(f"--thinking: the chat template of {model} has no switch for thinking; {advice}")
+        advice = say("give [[--reasoning-effort]] instead") if has_levels else "leave the option out"
+        raise ModelError(f"[[--thinking]]: the chat template of {model} has no switch for thinking; ", advice)
     effort = settings.reasoning_effort
     if effort is not None and render_with(reasoning_effort="unknown") == actual:
         # A template may map every unknown value to one of its levels. The prompt then contains that level's name.
@@ -98,7 +103,7 @@ def check_thinking_options(
         is_default_level = levels and effort in actual.lower()
         if not is_default_level:
             advice = f"give {' or '.join(levels)}, or leave the option out" if levels else "leave the option out"
-            raise ModelError(f"--reasoning-effort {effort}: the chat template of {model} ignores it; {advice}")
+            raise ModelError(f"[[--reasoning-effort {effort}]]: the chat template of {model} ignores it; ", advice)
 
 
 def refused_by_template(request: Request, error: TemplateRefused) -> list[Reply]:

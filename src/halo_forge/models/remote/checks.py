@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 import re
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError
 from halo_forge.host import shell_join
 from halo_forge.models.base import SamplingSettings
@@ -56,7 +57,7 @@ class AnswerChecks:
         if self.obeys_thinking or not self._answers_without_thinking:
             return None
         return self._ignored_option_error(
-            "--thinking on" if self._settings.thinking else "--reasoning-effort", "does not think"
+            say("[[--thinking on]]") if self._settings.thinking else say("[[--reasoning-effort]]"), "does not think"
         )
 
     def model_of(self, choice: Choice) -> str | None:
@@ -93,7 +94,7 @@ class AnswerChecks:
             return None
         return ModelError(
             f"the server at {self._base} answers with {name}, not with {model.name}; load the model that you mean, or "
-            f"add {shell_join(['--model-name', short_name(name)])} if both names are one model"
+            f"add {shell_join([say('[[--model-name]]'), short_name(name)])} if both names are one model"
         )
 
     def _is_prompt_cut(self, choice: Choice, prompt: str) -> bool:
@@ -126,7 +127,7 @@ class AnswerChecks:
             return False
         has_thought = _has_thought(choice)
         if has_thought and not self.obeys_thinking:
-            raise self._ignored_option_error("--thinking off", "still thinks")
+            raise self._ignored_option_error(say("[[--thinking off]]"), "still thinks")
         self.obeys_thinking = self.obeys_thinking or choice.finish.is_complete
         return has_thought
 
@@ -151,10 +152,13 @@ class AnswerChecks:
     def _ignored_option_error(self, option: str, effect: str) -> ModelError:
         refusal = "" if self.switch_refusal is None else f" (it refused the field 'thinking': {self.switch_refusal})"
         may_need_effort = self._settings.thinking and self._settings.reasoning_effort is None
-        effort = "give --reasoning-effort, " if may_need_effort else ""
+        effort = say("give [[--reasoning-effort]], ") if may_need_effort else ""
         return ModelError(
-            f"the server at {self._base} ignores {option}: {self._model.name} {effect}{refusal}; leave it out, "
-            f"{effort}or send the server's own switch with --request-field"
+            f"the server at {self._base} ignores ",
+            option,
+            f": {self._model.name} {effect}{refusal}; leave it out, ",
+            effort,
+            "or send the server's own switch with [[--request-field]]",
         )
 
     def _warn(self, anomaly: Anomaly, message: str) -> None:

@@ -283,8 +283,9 @@ class OpenAIEngine:
             return self._requester.rejection_error
         last = failed[-1]
         return EngineError(
-            f"the server at {self._client.base} gave no answer for {len(failed)} samples in a row, the last of problem "
-            f"'{last.prompt_id}': {last.error}"
+            f"the server at {self._client.base} gave no answer for {len(failed)} samples in a row, "
+            f"the last of problem '{last.prompt_id}': ",
+            last.error,
         )
 
 

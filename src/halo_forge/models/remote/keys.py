@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from halo_forge.advice import say, say_all
 from halo_forge.errors import ModelError, first_few
 from halo_forge.models.remote.connecting.address import Address
 from halo_forge.models.remote.connecting.credentials import Credentials
@@ -31,7 +32,7 @@ class Recipient(NamedTuple):
         return None if "authorization" in map(str.lower, self.headers) else self.address.key_variable(os.environ)
 
     def origin_of(self, key: str) -> str:
-        return self.key_variable if self.key_variable and key == self.credentials.key else "--header"
+        return self.key_variable if self.key_variable and key == self.credentials.key else say("[[--header]]")
 
 
 def check_keys(recipients: Iterable[Recipient]) -> list[str]:
@@ -44,15 +45,15 @@ def check_keys(recipients: Iterable[Recipient]) -> list[str]:
 
     warnings = []
     for key, by_server in by_key.items():
-        origins = " and ".join(dict.fromkeys(one.origin_of(key) for one in by_server.values()))
+        origins = say_all(" and ", dict.fromkeys(one.origin_of(key) for one in by_server.values()))
         providers = list(dict.fromkeys(filter(None, (one.address.paid_service for one in by_server.values()))))
         if len(providers) > 1:
             titles = " and ".join(provider.title for provider in providers)
             variables = " and ".join(provider.key_variables[-1] for provider in providers)
-            raise ModelError(f"the key in {origins} would go to {titles}; give each its own key, in {variables}")
+            raise ModelError("the key in ", origins, f" would go to {titles}; give each its own key, in {variables}")
         if len(by_server) > 1:
             servers = first_few(list(by_server), _MAX_SHOWN_SERVERS)
-            warnings.append(f"the key in {origins} goes to several servers: {servers} (see {_MANUAL})")
+            warnings.append(say("the key in ", origins, f" goes to several servers: {servers} (see {_MANUAL})"))
     return warnings
 
 

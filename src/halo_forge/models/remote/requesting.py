@@ -16,6 +16,7 @@ from functools import partial
 from http import HTTPStatus
 from pathlib import PurePath
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, NoToolCalls
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -542,12 +543,12 @@ class Requester:
             return True, why
         if rejected.is_about_context:
             limit = self.settings.of(prompt).max_total_tokens
-            why = (
-                f"leaves no room for an answer of {limit} tokens (--max-tokens) in the context of the server at {base} "
-                f"({rejected.message}); lower it, or give the server a longer one"
+            why = say(
+                f"leaves no room for an answer of {limit} tokens ([[--max-tokens]]) in the context of the server at "
+                f"{base} ({rejected.message}); lower it, or give the server a longer one"
             )
-            self.rejection_error = ModelError(f"problem '{prompt.id}' {why}")
-            return self.has_answered, f"the prompt {why}"
+            self.rejection_error = ModelError(f"problem '{prompt.id}' ", why)
+            return self.has_answered, say("the prompt ", why)
         settings = rejected_settings(fmt, rejected)
         options = [self._user_options[name] for name in settings if name in self._user_options]  # those at fault
         for option, fields in fmt.chosen_fields(self.settings).items():

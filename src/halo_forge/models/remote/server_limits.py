@@ -11,6 +11,7 @@ import math
 from collections import Counter
 from dataclasses import dataclass, field
 
+from halo_forge.advice import say
 from halo_forge.models.messages import Prompt
 from halo_forge.models.remote.failures import Failure, is_throttling
 from halo_forge.models.remote.server_kinds import Overflow, ServedModel
@@ -121,8 +122,9 @@ class ServerLimits:
         return self._occasions[occasion].bit_count() == 1
 
     def advice(self, what: str, failure: Failure) -> str:
-        return (
-            f"the server at {self.base} {what} ({failure.message}); a new run can give --max-tokens with what it allows"
+        return say(
+            f"the server at {self.base} {what} ({failure.message}); "
+            "a new run can give [[--max-tokens]] with what it allows"
         )
 
     def say_once(self, message: str, *values: object) -> None:

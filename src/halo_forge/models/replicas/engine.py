@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, cast
 from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.processes.hangs import HangWatch, log_tail
 from halo_forge._util.processes.remote import start_connected
+from halo_forge.advice import say
 from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ModelError, stop_if_cancelled
 from halo_forge.models.base import Capabilities, ModelInfo, Placement
 from halo_forge.models.hardware.cards import card_count, cards_per_replica, chosen_count, worker_environment
@@ -111,7 +112,7 @@ class Replicas(EngineWrapper):
                 continue
             if info.runs_as != self.info.runs_as:
                 what = f"{replica.name} runs as {info.engine_version}, and the first as {self.info.engine_version}"
-                raise ModelError(f"{what}; give --engine-option dtype=float16, or use GPUs of one kind")
+                raise ModelError(f"{what}; give [[--engine-option dtype=float16]], or use GPUs of one kind")
             self._loaded.append((placement, declared))
 
         if not self._loaded:
@@ -186,7 +187,7 @@ class _Replica:
                 yield from self._replies(map(self._in_own_slot, requests), cancel)
             except EngineError as error:
                 self.close()
-                raise type(error)(f"{self.name}: {error}") from error
+                raise type(error)(say(f"{self.name}: ", error)) from error
 
     def _in_own_slot(self, request: Request) -> Request:
         return request if request.prompt.lane is None else _in_lane(request, request.prompt.lane // self.peers)

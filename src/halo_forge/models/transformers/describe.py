@@ -215,8 +215,8 @@ def _quantization(config: Any, name: str) -> Any:
         raise ModelError(f"the model has {name} weights: {first_line(error)}") from error
     except (ValueError, TypeError) as error:  # such weights would be loaded without their scales
         raise ModelError(
-            f"the model has {name} weights, which transformers {transformers.__version__} does not know; only "
-            "--engine vllm may run them"
+            f"the model has {name} weights, which transformers {transformers.__version__} does not know; "
+            "only [[--engine vllm]] may run them"
         ) from error
 
 

@@ -142,7 +142,7 @@ def as_sampled(weights: Checkpoint, model: ModelDescription, device: str, *, mer
     if model.format is None:
         return model
     if weights.adapters and not model.can_unpack:
-        raise ModelError(f"engine transformers can't apply an adapter to {model.format} weights; try --engine vllm")
+        raise ModelError(f"engine transformers can't apply an adapter to {model.format} weights; try [[--engine vllm]]")
 
     is_packed = stays_packed(weights, model.format, device)
     if weights.adapters:
@@ -208,7 +208,7 @@ def check_4_bits(model: ModelDescription) -> None:
     if model.why_not_4_bits is not None:
         raise ModelError(model.why_not_4_bits)
     if find_spec(BITSANDBYTES) is None:
-        raise ModelError(f"--load-in-4bit needs {BITSANDBYTES}; run: {pip_install(BITSANDBYTES)}")
+        raise ModelError(f"[[--load-in-4bit]] needs {BITSANDBYTES}; run: {pip_install(BITSANDBYTES)}")
 
 
 def cast(model: Any, dtype: Any) -> Any:

@@ -64,7 +64,7 @@ def check_before_download(hub_id: str | None, shortage: Shortage) -> None:
             reason = shortage(weights, describe(weights, missing), machine)
 
     if reason is not None and machine.cards and not os.path.exists(_WSL_DRIVER):
-        raise ModelError(f"{reason}; to try it anyway, first run `{own_command()} models pull {hub_id}`")
+        raise ModelError(reason, f"; to try it anyway, first run `{own_command()} models pull {hub_id}`")
 
 
 def refuse_sampling(hub_id: str | None, engine: EngineChoice) -> None:

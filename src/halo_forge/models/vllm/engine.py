@@ -31,6 +31,7 @@ from typing import Any
 import torch
 
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say, say_all
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, pip_install, stop_if_cancelled
 from halo_forge.models.base import Capabilities, Placement, SamplingSettings, split_requests
 from halo_forge.models.decoding.generation_loop import SequenceQueue
@@ -186,8 +187,8 @@ class VllmEngine:
     def _load_error_message(self, reason: str, retry_options: JSONObject) -> str:
         shown_reason = reason[:_MAX_ERROR_CHARS].removesuffix(".")
         if retry_options:
-            advice = " ".join(f"--engine-option {name}={value}" for name, value in retry_options.items())
-            return f"{self._path} cannot be loaded by vLLM: {shown_reason}; give {advice}"
+            advice = say_all(" ", (say(f"[[--engine-option {name}={value}]]") for name, value in retry_options.items()))
+            return say(f"{self._path} cannot be loaded by vLLM: {shown_reason}; give ", advice)
         if not _OUT_OF_MEMORY.search(reason):
             if self._is_split and (shortage := shared_memory_advice()) is not None:
                 shown_reason += f"; {shortage}"
@@ -197,10 +198,10 @@ class VllmEngine:
         splitting = f"{option}={cards}, " if cards > self._arguments.get(option, 1) else ""
         memory = usable_memory("cpu") if self.device == "cpu" else this_machine().cards[0].memory
         seen = f"{'the machine' if self.device == 'cpu' else 'a GPU'} has {format_bytes(memory)}"
-        return (
+        return say(
             f"not enough memory for {self._path} in vLLM ({shown_reason}); {seen}; give a smaller model, or "
-            f"--engine-option {splitting}max_model_len=N, gpu_memory_utilization=SHARE or kv_cache_memory_bytes=N "
-            "that fits"
+            f"[[--engine-option {splitting}max_model_len=N]], "
+            "gpu_memory_utilization=SHARE or kv_cache_memory_bytes=N that fits"
         )
 
 
@@ -315,8 +316,8 @@ def _adapter_arguments(weights: Checkpoint, model_config: Any) -> JSONObject:
         return {}
     if len(weights.adapters) > 1:
         raise EngineUnfit(
-            f"{weights.path} is an adapter on an adapter, and vLLM takes one; merge one of them, or use "
-            "--engine transformers"
+            f"{weights.path} is an adapter on an adapter, and vLLM takes one; "
+            "merge one of them, or use [[--engine transformers]]"
         )
     config = json.loads((weights.path / ADAPTER_FILE).read_bytes())
     pattern = config.get("rank_pattern")
@@ -325,7 +326,7 @@ def _adapter_arguments(weights: Checkpoint, model_config: Any) -> JSONObject:
         raise EngineUnfit(f"{weights.path / ADAPTER_FILE}: the rank 'r' has to be 1 to {_LORA_RANKS[-1]} for vLLM")
     layers = adapted_layers(weights.path)
     if (reason := _why_ignored(weights, layers, layer_names(weights, model_config))) is not None:
-        raise EngineUnfit(f"{weights.path}: vLLM would ignore {reason}; try --engine transformers")
+        raise EngineUnfit(f"{weights.path}: vLLM would ignore {reason}; try [[--engine transformers]]")
 
     arguments = {"enable_lora": True, "max_loras": 1, "max_lora_rank": next(r for r in _LORA_RANKS if r >= max(ranks))}
     if any(layer.endswith(".experts") for layer in layers):  # PEFT has one tensor for all experts of a layer

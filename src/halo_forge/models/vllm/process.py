@@ -31,6 +31,7 @@ from typing import Any
 from halo_forge._util.processes.child import Child, python_module
 from halo_forge._util.processes.hangs import HangWatch
 from halo_forge._util.processes.threads import start_daemon
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, did_you_mean
 from halo_forge.models.request_pool import JOIN_TIMEOUT_S
 from halo_forge.types import JSONObject
@@ -145,16 +146,16 @@ def options_for_retry(reason: str) -> JSONObject:
 
 
 _RESERVED_OPTIONS = {
-    "model": "use --model",
-    "model_weights": "use --model",
+    "model": say("use [[--model]]"),
+    "model_weights": say("use [[--model]]"),
     "tokenizer": "it is the model's own",
     "skip_tokenizer_init": "stop sequences need the tokenizer",
-    "generation_config": "use the sampling options, such as --temperature and --top-p",
-    "override_generation_config": "use the sampling options, such as --temperature and --top-p",
+    "generation_config": say("use the sampling options, such as [[--temperature]] and [[--top-p]]"),
+    "override_generation_config": say("use the sampling options, such as [[--temperature]] and [[--top-p]]"),
     "trust_remote_code": "code that comes with a model is never run",
-    "seed": "use --seed",
-    "data_parallel_size": "use --gpus",
-    "enable_lora": "an adapter's directory for --model does that",
+    "seed": say("use [[--seed]]"),
+    "data_parallel_size": say("use [[--gpus]]"),
+    "enable_lora": say("an adapter's directory for [[--model]] does that"),
     "enable_mixed_moe_lora_format": "it follows from the adapter's tensors",
 }
 # Placement and batch sizes. They do not affect what is computed, so a run may be resumed with other values.
@@ -193,17 +194,17 @@ def shown(options: Mapping[str, Any]) -> list[str]:
 
 def _parse_option(name: str, text: str, types: Mapping[str, str]) -> Any:
     if name in _RESERVED_OPTIONS:
-        raise ModelError(f"--engine-option {name} is set by halo-forge; {_RESERVED_OPTIONS[name]}")
+        raise ModelError(f"[[--engine-option {name}]] is set by halo-forge; ", _RESERVED_OPTIONS[name])
     if name not in types:
         hint = did_you_mean(name, types) or "; see `vllm serve --help`"
-        raise ModelError(f"--engine-option {name}: vLLM has no such option{hint}")
+        raise ModelError(f"[[--engine-option {name}]]: vLLM has no such option{hint}")
     type_names = {type_name.strip() for type_name in types[name].split("|")}
     value = text if type_names == {"str"} else _parse_literal(text)
     if type_names <= _PLAIN_TYPES.keys():  # such as "int | None"; values of other types are left to vLLM to check
         accepted = {_PLAIN_TYPES[type_name] for type_name in type_names} | ({int} if "float" in type_names else set())
         if type(value) not in accepted:  # isinstance would accept a bool as an int
             if "str" not in type_names:
-                raise ModelError(f"--engine-option {name}={text}: give a value of type {types[name]}")
+                raise ModelError(f"[[--engine-option {name}={text}]]: give a value of type {types[name]}")
             return text
     return value
 

@@ -10,6 +10,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.models.weights.directories import ADAPTER_FILE, Checkpoint, step_of
 from halo_forge.types import Caveat
 
@@ -19,13 +20,13 @@ _KIND = "adapter_unused"
 def adapter_caveats(weights: Checkpoint) -> Iterator[Caveat]:
     for adapter in weights.adapters:
         if (reason := _why_no_effect(adapter)) is not None:
-            advice = "check how it was saved, or give its base model as --model"
+            advice = say("check how it was saved, or give its base model as [[--model]]")
             yield Caveat(_KIND, f"the adapter {adapter} changes nothing: {reason}", advice)
 
     inside = () if weights.adapters else sorted(file.parent for file in weights.base.glob(f"*/{ADAPTER_FILE}"))
     for adapter in inside:
         if step_of(adapter) is None:  # a checkpoint is an earlier stage, and no part of the model
-            advice = f"move it elsewhere if you mean the weights without it, or else give --model {adapter}"
+            advice = say(f"move it elsewhere if you mean the weights without it, or else give [[--model {adapter}]]")
             yield Caveat(_KIND, f"the adapter {adapter} is not applied", advice)
 
 

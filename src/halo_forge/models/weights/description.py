@@ -9,6 +9,7 @@ import json
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.models.weights.directories import ADAPTER_FILE, MODEL_FILE
 
 BITSANDBYTES = "bitsandbytes"
@@ -128,7 +129,7 @@ def weight_format(directory: Path) -> str | None:
 def why_not_4_bits(directory: Path) -> str | None:
     """`ModelDescription.why_not_4_bits` of a model's or an adapter's directory."""
     if (directory / ADAPTER_FILE).is_file():
-        return f"--load-in-4bit: {directory} is an adapter; give a model with merged weights"
+        return say(f"[[--load-in-4bit]]: {directory} is an adapter; give a model with merged weights")
     if (name := weight_format(directory)) not in (None, *_4_BIT_FORMATS):
-        return f"--load-in-4bit: the model has {name} weights; give the model that they were made from"
+        return say(f"[[--load-in-4bit]]: the model has {name} weights; give the model that they were made from")
     return None

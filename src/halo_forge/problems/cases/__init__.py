@@ -16,6 +16,7 @@ from dataclasses import fields, replace
 from typing import Any
 
 from halo_forge._util.text import defines_function
+from halo_forge.advice import say
 from halo_forge.problems.cases import assertions, operations, signatures, values
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.records.code_prompts import requested_language
@@ -137,8 +138,8 @@ def _in_other_language(cases: Cases, language: Language) -> list[Form]:
 
 
 def _only_python(cases: Cases, language: Language) -> str:
-    advice = f"write 'tests' as code, or if they are standard input, add {cases.option('stdin')}"
-    return f"call a function in {language}, which works only in Python; {advice}"
+    advice = say("write 'tests' as code, or if they are standard input, add ", cases.option("stdin"))
+    return say(f"call a function in {language}, which works only in Python; ", advice)
 
 
 def _may_be_stdin(cases: Cases) -> bool:

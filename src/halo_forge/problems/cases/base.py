@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import extract_code
 from halo_forge.host import shell_quote
 from halo_forge.problems.records.code_prompts import parse_python
@@ -75,8 +76,8 @@ class Cases:
 
     def option(self, field: str) -> str:
         """The option that makes the inputs ``args`` or ``stdin``."""
-        of_cases = "" if self.key == "cases" else f"--key {shell_quote(f'cases={self.key}')} "
-        return f"{of_cases}--key cases.{field}=input"
+        of_cases = "" if self.key == "cases" else say(f"[[--key {shell_quote(f'cases={self.key}')}]] ")
+        return say(of_cases, f"[[--key cases.{field}=input]]")
 
 
 @dataclass(frozen=True, slots=True)

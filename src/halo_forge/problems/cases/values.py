@@ -15,6 +15,7 @@ from itertools import takewhile
 from typing import Any, NamedTuple
 
 from halo_forge._util.text import defines_function
+from halo_forge.advice import say
 from halo_forge.problems.cases.assertions import equals_text_or_value
 from halo_forge.problems.cases.base import Cases, Form
 from halo_forge.problems.cases.signatures import Signature, is_from_prose, signature_of
@@ -41,11 +42,15 @@ class _Values(NamedTuple):
 def forms_of(cases: Cases, function: str | None) -> list[Form]:
     """The ways to call `function` with the cases, the likeliest first. Raises `Unreadable` if there is none."""
     if function is None:
-        raise Unreadable("call a function, and the row does not name it; add --key entry_point=KEY, or its name")
+        raise Unreadable(
+            say("call a function, and the row does not name it; add [[--key entry_point=KEY]], or its name")
+        )
     signature = signature_of(function, cases)
     inputs = list(_arguments(cases, signature, is_guess=is_from_prose(function, cases)))
     if all(reading.needs_reference for reading in inputs):
-        raise Unreadable(f"do not fit the parameters of {function}; name the arguments, as in {cases.option('args')}")
+        raise Unreadable(
+            say(f"do not fit the parameters of {function}; name the arguments, as in ", cases.option("args"))
+        )
 
     forms: list[Form] = []
     for arguments in sorted(inputs, key=lambda reading: reading.needs_reference):

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from halo_forge._util.readers.files import Record
 from halo_forge._util.text import defines_function
+from halo_forge.advice import say, say_all
 from halo_forge.errors import closest, pluralise, quote
 from halo_forge.host import shell_quote
 from halo_forge.problems.records.keys import FUNCTION_KEYS, TEST_FIELDS
@@ -62,12 +63,12 @@ def caveats_of(findings: Sequence[FileFinding], problems: Sequence[Problem]) -> 
     caveats = []
     for finding in findings:
         if count := sum(problem.id in finding.ids for problem in problems):
-            what = f"{pluralise(count, 'problem has', 'problems have')} {finding.what}"
+            what = say(f"{pluralise(count, 'problem has', 'problems have')} ", finding.what)
             caveats.append(Caveat(finding.kind, what, finding.advice, count))
     if faults := [problem.fault for problem in problems if problem.fault is not None]:
         more = f"; and {len(faults) - _MAX_FAULTS} more" if len(faults) > _MAX_FAULTS else ""
         subject = pluralise(len(faults), "problem is", "problems are")
-        what = f"{subject} not judged, and in no rate: {'; '.join(faults[:_MAX_FAULTS])}"
+        what = say(f"{subject} not judged, and in no rate: ", say_all("; ", faults[:_MAX_FAULTS]))
         caveats.append(Caveat("unjudgeable", what + more, problems=len(faults)))
     return tuple(caveats)
 
@@ -138,7 +139,7 @@ class FindingCollector:
             self._ids_by_finding[_UNCALLED_FUNCTION].add(problem.id)
         if key_of_rule := _unread_comparison(record, problem):
             what = f"the key {quote(key_of_rule)}, which is not read: results have to be equal, and in the same order"
-            advice = "if other results are right too, name tests that are code with --key tests=KEY"
+            advice = say("if other results are right too, name tests that are code with [[--key tests=KEY]]")
             self._ids_by_finding[FileFinding("unread_key", what, advice)].add(problem.id)
         if record.is_text:
             for finding in _changed_cells(record):
@@ -157,7 +158,7 @@ class FindingCollector:
                 if intended_key in TEST_FIELDS:
                     is_code = is_source(record.data[key]) and "(" in record.data[key]
                     field = "tests" if intended_key == "cases" and is_code else intended_key
-                    advice = f"{quote(field)} was probably meant; add --key {shell_quote(f'{field}={key}')}"
+                    advice = say(f"{quote(field)} was probably meant; add [[--key {shell_quote(f'{field}={key}')}]]")
                 return FileFinding("unread_key", what + _NO_TESTS_WARNING, advice)
             is_other_tools_test_key = intended_key in self._form.tests and key in self._form.other_names
             if not is_other_tools_test_key:  # "answer" next to working tests may mean something else
@@ -170,7 +171,9 @@ class FindingCollector:
         has_more = any(test not in (problem.tests or "") for test in asserts_in(record.data[key]))
         if is_test_key_name(key) or is_test_file(key) or has_more or inner:
             path = key if inner is None else f"{key}.{inner}"
-            advice = f"if it holds tests, add --key {shell_quote(f'tests={path}')} (see halo-forge manual formats)"
+            advice = say(
+                f"if it holds tests, add [[--key {shell_quote(f'tests={path}')}]] (see halo-forge manual formats)"
+            )
             return FileFinding("unread_key", what + _NO_TESTS_WARNING if untested else what, advice)
         if _LIKE_INPUT.fullmatch(_words(key)):
             advice = "if it is the program's input, call it 'stdin' (see halo-forge manual formats)"
@@ -207,17 +210,19 @@ _NEEDS_HARNESS = re.compile(r"TreeNode|ListNode|(?i:\bin.place\b)")  # it only w
 _PLAIN_CALLS = FileFinding(
     "plain_calls",
     "cases that pass plain values to one call, though the row shows nodes, a class or a change in place",
-    "right answers may fail, so show the signature's types, or name tests that are code with --key tests=KEY",
+    say("right answers may fail, so show the signature's types, or name tests that are code with [[--key tests=KEY]]"),
 )
 _UNCALLED_FUNCTION = FileFinding(
     "values_as_input",
     "a function's name, but cases that are read as standard input",
-    "to call it, write 'tests' in a loader, or in Python leave the key 'comparison' out with --key comparison=",
+    say(
+        "to call it, write 'tests' in a loader, or in Python leave the key 'comparison' out with [[--key comparison=]]"
+    ),
 )
 _VALUES_AS_INPUT = FileFinding(
     "values_as_input",
     "inputs that look like arguments, but no function to call, so they are standard input",
-    "name the function with --key entry_point=KEY, or confirm the reading with --key cases.stdin=input",
+    say("name the function with [[--key entry_point=KEY]], or confirm the reading with [[--key cases.stdin=input]]"),
 )
 
 

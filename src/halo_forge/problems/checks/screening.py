@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
+from halo_forge.advice import say
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.errors import quote
 from halo_forge.problems.checks.set_warnings import python_stub, stub_to_try
@@ -72,7 +73,7 @@ def _screen_reference(verify: Verify, problem: Problem, limits: Limits) -> Scree
             return Screened(reference_fails=True, is_certain=alone.score is not None)
 
     what = f"the reference of problem {quote(problem.id)} fails its tests ({verdict.outcome})"
-    return Screened(f"{what}; see halo-forge data check, or ignore references with --key solution=", True)
+    return Screened(say(f"{what}; see halo-forge data check, or ignore references with [[--key solution=]]"), True)
 
 
 def _with_more_time(problem: Problem, verdict: Verdict, limits: Limits) -> Problem:

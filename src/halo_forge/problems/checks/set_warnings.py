@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from halo_forge._util.caching.facts import remembered
+from halo_forge.advice import say
 from halo_forge.errors import first_few, pluralise
 from halo_forge.problems.cases.apps_notation import apps_readings
 from halo_forge.problems.checks.vacuous_tests import only_prints
@@ -42,20 +43,27 @@ def _may_have_habits(problem: Problem, *, are_accepted: bool) -> bool:
 _CHECKS: dict[Callable[[Problem], bool], tuple[str, str]] = {
     _has_doubtful_language: (
         "the prompt names only another language than the one that is assumed",
-        "state it with --key language=NAME",
+        say("state it with [[--key language=NAME]]"),
     ),
     _may_be_calls: (
         "the prompt mentions a function, but the cases are read as standard input",
-        "name the function with --key entry_point=KEY, or confirm the reading with --key cases.stdin=input",
+        say(
+            "name the function with [[--key entry_point=KEY]], or confirm the reading with [[--key cases.stdin=input]]"
+        ),
     ),
     partial(_may_have_habits, are_accepted=True): (
         'a result such as [2], or a key such as "101", may stand for a number, so answers pass with either meaning',
-        "show the types in the signature (-> list, dict[str, int]), or name a reference with --key solution=KEY",
+        say(
+            "show the types in the signature (-> list, dict[str, int]), or name a reference with [[--key solution=KEY]]"
+        ),
     ),
     partial(_may_have_habits, are_accepted=False): (
         'a result such as [2], or a key such as "101", is taken as written',
-        "if numbers are meant, show that in the signature (-> int, dict[int, str]), name a reference with "
-        "--key solution=KEY, or unwrap the results as in --key cases=test_cases --key cases.expected=output.0",
+        say(
+            "if numbers are meant, show that in the signature (-> int, dict[int, str]), name a reference with "
+            "[[--key solution=KEY]], "
+            "or unwrap the results as in [[--key cases=test_cases]] [[--key cases.expected=output.0]]"
+        ),
     ),
 }
 

@@ -81,7 +81,7 @@ def refuse_stored_loader(name: str) -> None:
     """Raise `UserError` if `name`, which a result has recorded, is a loader. The result may be someone else's."""
     if is_loader(name):
         what = f"the problems come from the loader {quote_path(name)}, which runs only if you name it"
-        raise UserError(f"{what}; add --prompts {shell_quote(name)}")
+        raise UserError(f"{what}; add [[--prompts {shell_quote(name)}]]")
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from halo_forge._util.readers.records import Source
+from halo_forge.advice import say
 from halo_forge.errors import quote
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
 from halo_forge.types.project import Tree, is_safe_relative_path
@@ -22,7 +23,7 @@ OBJECTS = "objects"
 _FILE, _EXECUTABLE, _DIRECTORY = "file", "executable", "directory"
 _NAME = re.compile(r"[0-9a-f]{64}")
 _MAX_BYTES = MAX_MB * 1024 * 1024
-_DAMAGED = "is missing or damaged; copy the whole set, or make it again with --fresh"
+_DAMAGED = say("is missing or damaged; copy the whole set, or make it again with [[--fresh]]")
 
 
 class Objects:
@@ -68,7 +69,7 @@ class Objects:
             except OSError:
                 content = None
             if content is None or hashlib.sha256(content).hexdigest() != name:
-                raise ValueError(f"{quote(f'{OBJECTS}/{name}')} {_DAMAGED}")
+                raise ValueError(say(f"{quote(f'{OBJECTS}/{name}')} ", _DAMAGED))
             self._loaded[name] = content
         return self._loaded[name]
 
@@ -86,14 +87,14 @@ class Objects:
                 if len(files) > MAX_FILES or size > _MAX_BYTES:
                     raise ValueError(f"a tree has more than {MAX_FILES} files or {MAX_MB} MB")
         except (TypeError, AttributeError, RecursionError, json.JSONDecodeError):
-            raise ValueError(f"{quote(f'{OBJECTS}/{name}')} {_DAMAGED}") from None
+            raise ValueError(say(f"{quote(f'{OBJECTS}/{name}')} ", _DAMAGED)) from None
         return Tree(files, frozenset(executable))
 
     def _files(self, listing: str, prefix: str) -> Iterator[tuple[str, str, bytes]]:
         entries = json.loads(self.read(listing))
         # Without empty directories, the limit on files also bounds the number of listings that are visited.
         if not entries or not all(is_safe_relative_path(name) and "/" not in name for name in entries):
-            raise ValueError(f"{quote(f'{OBJECTS}/{listing}')} {_DAMAGED}")
+            raise ValueError(say(f"{quote(f'{OBJECTS}/{listing}')} ", _DAMAGED))
         for name, (kind, object_name) in entries.items():
             if kind == _DIRECTORY:
                 yield from self._files(object_name, f"{prefix}{name}/")

@@ -44,4 +44,4 @@ def prompt_for_display(problem: Problem) -> str:
 def reject_infilling_problems(problems: Iterable[Problem], what: str) -> None:
     """Raise `UserError` if any problem is fill-in-the-middle. `what` names the feature that does not support it."""
     if (first := next((problem for problem in problems if problem.suffix is not None), None)) is not None:
-        raise UserError(f"{what} is not for fill-in-the-middle, and problem {quote(first.id)} has a suffix")
+        raise UserError(what, f" is not for fill-in-the-middle, and problem {quote(first.id)} has a suffix")

@@ -52,7 +52,7 @@ class Keys:
         for name in given or ():
             if name not in FIELDS:
                 raise UserError(
-                    f"--key {name}: no such field{did_you_mean(name, FIELDS)}; there are {', '.join(FIELDS)}"
+                    f"[[--key {name}]]: no such field{did_you_mean(name, FIELDS)}; there are {', '.join(FIELDS)}"
                 )
         return cls(tuple(sorted((given or {}).items())), shares_id and bool(given))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from halo_forge.advice import say
 from halo_forge.errors import pluralise, quote
 from halo_forge.host import shell_quote
 from halo_forge.types import Problem, TestStyle
@@ -51,4 +52,4 @@ class Reading:
         yield f"{name}: {pluralise(len(problems), 'problem')} in {languages}; {parts}"
         if self.unread_reference is not None and not references:
             option = shell_quote(f"solution={self.unread_reference}")
-            yield f"note: if {quote(self.unread_reference)} has the references, --key {option} checks them"
+            yield say(f"note: if {quote(self.unread_reference)} has the references, [[--key {option}]] checks them")

@@ -20,6 +20,7 @@ from typing import Annotated, Any, NamedTuple
 import msgspec
 
 from halo_forge._util.readers.files import Item, Record, Source, as_record, open_file, read_items, reject_nan
+from halo_forge.advice import say
 from halo_forge.errors import UserError, closest, json_type, quote
 from halo_forge.host import shell_join
 from halo_forge.problems.base import ProblemSet
@@ -198,7 +199,7 @@ def _refusal(what: str, record: Record, source: Source) -> UserError:
         return source.invalid(what, record)
     id_key = _first_present_key(record.data, ID_KEYS) or likely_key(record.data, "id$|name")
     answer_key = likely_key(record.data, "resp|answer|output|generat|completion|solution|code")
-    options = shell_join(["--key", f"id={id_key or 'KEY'}", "--key", f"answer={answer_key or 'KEY'}"])
+    options = shell_join([say("[[--key]]"), f"id={id_key or 'KEY'}", say("[[--key]]"), f"answer={answer_key or 'KEY'}"])
     return source.invalid(
         f"{what}; it has the keys {keys_of(record.data)}; say what they mean, as in {options}", record
     )
@@ -389,12 +390,13 @@ class ProblemIds:
             advice = (
                 "score it with the problems it answers, or" if near is None else f"did you mean {quote(near)}? If not,"
             )
-            advice += " add --skip-unknown"
+            advice += say(" add [[--skip-unknown]]")
             if is_positional(first := self._set.problems[0].id) and not is_positional(answer.problem):
-                advice = (
-                    f"its problems are named by their place, such as {quote(first)}; name their ids with --key id=KEY"
+                advice = say(
+                    f"its problems are named by their place, such as {quote(first)}; "
+                    "name their ids with [[--key id=KEY]]"
                 )
-            raise answer.error(f"{self._set.name} has no problem {quote(answer.problem)}; {advice}")
+            raise answer.error(say(f"{self._set.name} has no problem {quote(answer.problem)}; ", advice))
         return matches[0]
 
 

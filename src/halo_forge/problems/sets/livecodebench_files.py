@@ -17,6 +17,7 @@ from datetime import date
 from importlib import resources
 
 from halo_forge._util.readers.files import Record, Source
+from halo_forge.advice import say
 from halo_forge.problems.base import ProblemSet, build_set
 from halo_forge.problems.selection import Selection
 from halo_forge.problems.sets import livecodebench
@@ -34,8 +35,10 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet:
     needed, wider = _needed_files(release, selection), _wider_release(name, selection)
     if not needed:
         days = _days_of(release.files)
-        advice = "" if wider is None else f"; {wider}"
-        raise source.invalid(f"no problem is within these dates; the set goes from {min(days)} to {max(days)}{advice}")
+        advice = "" if wider is None else say("; ", wider)
+        raise source.invalid(
+            say(f"no problem is within these dates; the set goes from {min(days)} to {max(days)}", advice)
+        )
 
     download = _download(release, needed, selection) if selection.is_preview else None
     records = _records(release, needed, source, selection) if download is None else _stand_ins(needed, selection)
@@ -84,7 +87,7 @@ def _wider_release(name: str, selection: Selection) -> str | None:
         f"{name} has {count} problems of these dates, and release_v{number} has {_count(every[:number], selection)}"
     )
     unless = f"unless your card says v{last}" if count and not lacks_earlier else "for those"
-    return f"{counts}; {unless}, give --prompts {NAME}:release_v{number} {options}"
+    return say(f"{counts}; {unless}, give [[--prompts {NAME}:release_v{number}]] {options}")
 
 
 def _records(release: HubSet, needed: list[str], source: Source, selection: Selection) -> Iterator[Record | None]:

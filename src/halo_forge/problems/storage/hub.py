@@ -21,6 +21,7 @@ from pathlib import Path
 from halo_forge._util.caching.cache import cached_directory, free_bytes
 from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
 from halo_forge._util.readers.files import Record, Source, open_file, read_records, stem
+from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems.base import Format
 from halo_forge.problems.storage.hub_layout import Layout
@@ -34,7 +35,9 @@ _DATA_SET_NAME = re.compile(  # owner/name@revision:config:split
 _PIN_FILE = "files.json"
 _TIMEOUT_S = 20
 _ANNOUNCE_BYTES = 200_000_000  # larger downloads are announced to the user
-_HOW_TO_FETCH_FEWER = "; --limit without --shuffle, --since or --until fetches only the first files"
+_HOW_TO_FETCH_FEWER = say(
+    "; [[--limit]] without [[--shuffle]], [[--since]] or [[--until]] fetches only the first files"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,8 +113,9 @@ class HubSet:
         hint = _HOW_TO_FETCH_FEWER if len(missing) > 1 else ""
         if needed_bytes > free:
             raise ProblemFileError(
-                f"{what} have to be fetched, and {cache} has room for {free / 1e9:.1f} GB; make room, or set "
-                f"HF_HUB_CACHE{hint}"
+                f"{what} have to be fetched, and {cache} has room for {free / 1e9:.1f} GB; "
+                "make room, or set HF_HUB_CACHE",
+                hint,
             )
         if needed_bytes >= _ANNOUNCE_BYTES:
             _log.warning("fetching %s into %s, which has room for %.0f GB%s", what, cache, free / 1e9, hint)
@@ -193,7 +197,7 @@ def _query_hub(repository: str, revision: str | None, parts: Sequence[str], data
         with hub_errors(f"data set '{repository}'", ProblemFileError, "check the name"):
             info = HfApi().dataset_info(repository, revision=revision, timeout=_TIMEOUT_S)
     except ProblemFileError as error:
-        raise ProblemFileError(f"no such file, and {error}" if data_set is None else str(error)) from error
+        raise ProblemFileError(say("no such file, and ", error) if data_set is None else str(error)) from error
     files = [file.rfilename for file in info.siblings or ()]
     card = info.card_data.to_dict() if info.card_data is not None else {}
     configs = card.get("configs")

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from halo_forge._util.verbose import is_verbose
+from halo_forge.advice import say
 from halo_forge.types import Caveat
 from halo_forge.types.caveat_kinds import CAVEAT_KINDS, Severity, caveat_kind, is_hint
 from halo_forge.types.episode import Ending
@@ -35,7 +36,7 @@ class CaveatLine(NamedTuple):
         return _LABELS.get(self.severity, WARNING_LABEL)
 
     def __str__(self) -> str:
-        return f"{self.label}: {self.sentence}"
+        return say(f"{self.label}: ", self.sentence)
 
 
 def _is_note(caveat: Caveat) -> bool:

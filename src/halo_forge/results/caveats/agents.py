@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 
+from halo_forge.advice import say
 from halo_forge.errors import pluralise
 from halo_forge.results.caveats.base import Check, Judged, JudgedRun, listed_ids
 from halo_forge.results.caveats.limits import PromptTooLong, more_tokens_advice
@@ -31,13 +32,13 @@ class EpisodesCutShort(Check):
         has_text_format = run.record.agent.format == AgentFormat.TEXT
         other_format = "tools if the engine has tool calls" if has_text_format else "text"
         replies = pluralise(agent.cut_replies, "reply", "replies")
-        fix_limit = f"{replies} reached the token limit, so {more_tokens_advice(run, run.result.problems or ())}"
+        fix_limit = say(f"{replies} reached the token limit, so ", more_tokens_advice(run, run.result.problems or ()))
         if agent.cut_replies > agent.format_errors and Ending.TOKEN_LIMIT not in agent.endings:
             fix_format = fix_limit  # the cut replies were counted as format errors
         elif run.record.agent.program is not None:
             fix_format = "check the chat template, or the server's parser of tool calls"
         elif run.record.has_sampling_options:
-            fix_format = f"try --agent-format {other_format}, or an --agent-config for that format"
+            fix_format = say(f"try [[--agent-format {other_format}]], or an [[--agent-config]] for that format")
         else:  # a Python function cannot call tools
             fix_format = "see in the report how the model writes its commands"
         for ending, how, advice in (
@@ -53,27 +54,29 @@ class EpisodesCutShort(Check):
             too_long = run.counts_of(PromptTooLong).affected.samples  # these have their own caveat
             never_started = too_long if ending is Ending.CONTEXT_FULL else 0
             if count is not None and (failed := count.episodes - count.passed - never_started) > 0:
-                what = f"{failed} of {pluralise(agent.episodes, 'episode')} ended {how} and failed"
+                what = say(f"{failed} of {pluralise(agent.episodes, 'episode')} ended ", how, " and failed")
                 yield Caveat(f"agent_{ending}", what, advice, samples=failed)
 
 
 def _context_advice(run: JudgedRun, final_endings: Container[Ending | None]) -> str:
     if Ending.CONTEXT_FULL in final_endings:
-        return "a longer context needs a new --output"
-    option = " with --retry-refused" if run.result.tokens.context is None else ""  # nothing shows that it is longer
-    return f"with a longer context, the same benchmark run{option} continues such episodes"
+        return say("a longer context needs a new [[--output]]")
+    option = (
+        say(" with [[--retry-refused]]") if run.result.tokens.context is None else ""
+    )  # nothing shows that it is longer
+    return say("with a longer context, the same benchmark run", option, " continues such episodes")
 
 
 def _cost_advice(final_endings: Container[Ending | None]) -> str:
     is_final = Ending.COST_LIMIT in final_endings
-    effect = "needs a new --output" if is_final else "continues such episodes, except in a training"
-    return f"a higher cost_limit in the file of --agent-config {effect}"
+    effect = say("needs a new [[--output]]") if is_final else "continues such episodes, except in a training"
+    return say("a higher cost_limit in the file of [[--agent-config]] ", effect)
 
 
 def _step_limit_advice(result: Result) -> str:
     """What a higher step limit does for the episodes of `result` that ended at the limit."""
-    effect = "continues them, except in a training" if result.can_continue else "needs a new --output"
-    return f"a higher --max-steps {effect}"
+    effect = "continues them, except in a training" if result.can_continue else say("needs a new [[--output]]")
+    return say("a higher [[--max-steps]] ", effect)
 
 
 class NoCommands(Check):
@@ -91,7 +94,9 @@ class NoCommands(Check):
         what = f"{affected.samples} of {pluralise(agent.episodes, 'episode')} ran no command, so they changed no file"
         advice = "read the replies in the report"
         if run.record.agent.program is None and run.record.has_sampling_options:
-            advice += f", and try --agent-format {'tools' if run.record.agent.format == AgentFormat.TEXT else 'text'}"
+            advice += say(
+                f", and try [[--agent-format {'tools' if run.record.agent.format == AgentFormat.TEXT else 'text'}]]"
+            )
         yield affected.caveat("agent_no_commands", what, advice)
 
 
@@ -100,9 +105,11 @@ class UnusedFiles(Check):
         if (agent := run.result.agent) is None:
             return
         if unseen := [path for path, episodes in agent.seen_files.items() if not episodes]:
-            advice = "halo-forge's own loop loads no file, so choose an --agent-program"
+            advice = say("halo-forge's own loop loads no file, so choose an [[--agent-program]]")
             if (program := run.record.agent.program) is not None:
                 advice = f"check which file names {program} reads"
             yield Caveat("unseen_files", f"the model saw {listed_ids(unseen)} in no episode", advice)
         if agent.with_removed_files == 0:
-            yield Caveat("nothing_removed", "--without-files matched no file of any task", "check its patterns")
+            yield Caveat(
+                "nothing_removed", say("[[--without-files]] matched no file of any task"), "check its patterns"
+            )

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from halo_forge._util.text import without_spaces
+from halo_forge.advice import say, say_all
 from halo_forge.answers.extract import extract_program, strip_reasoning, with_answer_language
 from halo_forge.answers.extract.blocks import find_fences, parse_blocks
 from halo_forge.answers.extract.completions import has_ended, is_chat_answer
@@ -193,26 +194,36 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         return "check the prompts with which they were generated, or let benchmark run generate them"
     is_completion = run.has_completion_prompts
     protocol = run.protocol.name
-    in_the_way = ["--tries", "--feedback"] if result.max_tries > 1 else []  # the options that need a chat
+    in_the_way = (
+        [say("[[--tries]]"), say("[[--feedback]]")] if result.max_tries > 1 else []
+    )  # the options that need a chat
     in_the_way += [option_of(name) for name in _CHAT_SETTINGS if getattr(run.sampling, name) is not None]
-    completion = "--prompt-style completion" + (f" without {' or '.join(in_the_way)}" if in_the_way else "")
+    completion = say("[[--prompt-style completion]]") + (
+        say(" without ", say_all(" or ", in_the_way)) if in_the_way else ""
+    )
     if fault is AnswerFault.LOOPS:
         has_penalty = (run.sampling.repetition_penalty or 1) >= _ADVISED_PENALTY
-        option = "a higher --repetition-penalty" if has_penalty else f"--repetition-penalty {_ADVISED_PENALTY}"
-        penalty = f"{option} ends most loops, and a higher token limit does not"
-        return penalty if is_completion else f"if this is a base model, give {completion}; else {penalty}"
+        option = (
+            say("a higher [[--repetition-penalty]]")
+            if has_penalty
+            else say(f"[[--repetition-penalty {_ADVISED_PENALTY}]]")
+        )
+        penalty = say(option, " ends most loops, and a higher token limit does not")
+        return penalty if is_completion else say("if this is a base model, give ", completion, "; else ", penalty)
     # For the other faults, suspect the prompt's wording first, then its style.
     depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and is_completion)
     harness = PROTOCOLS.get(protocol or "")
     has_no_chat = harness is not None and harness.prompt_style is PromptStyle.COMPLETION
     if has_no_chat or (depends_on_wording and protocol is not None):
-        return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
+        return say(
+            f"the prompt of [[--protocol {protocol}]] may not suit this model; measure it without that option too"
+        )
     if depends_on_wording and run.sampling.prompt_revision == FIRST_PROMPT_REVISION:
-        return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
+        return say(f"the prompts of revision 1 are known to cause that; give [[--prompt-revision {PROMPT_REVISION}]]")
     if run.model.is_function:  # it refuses --prompt-style
         return "check what the function sends to its model, and what it returns"
     if is_completion or fault is AnswerFault.CHAT_AS_COMPLETION:
-        return "if this is a chat model, give --prompt-style chat"
+        return say("if this is a chat model, give [[--prompt-style chat]]")
     if fault is AnswerFault.NO_BODY:
-        return f"if the prompts are code, {completion} lets the model continue the function itself"
-    return f"if this is a base model, give {completion}"
+        return say("if the prompts are code, ", completion, " lets the model continue the function itself")
+    return say("if this is a base model, give ", completion)

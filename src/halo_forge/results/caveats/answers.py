@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import extract_code, labelled_language, strip_reasoning
 from halo_forge.answers.extract.blocks import parse_blocks
 from halo_forge.answers.opened_thinking import OpeningEvidence, may_be_draft
@@ -144,7 +145,7 @@ class NoOutput(Check):
         affected = self.affected
         if affected.samples > 1 and affected.samples >= _NEARLY_ALL * self._finished_programs:
             what = f"{run.share(affected)} printed nothing, although the cases are standard input and output"
-            advice = "if they are the arguments of a function, name it with --key entry_point=KEY"
+            advice = say("if they are the arguments of a function, name it with [[--key entry_point=KEY]]")
             yield affected.caveat("no_output", what, advice)
 
 

@@ -7,8 +7,8 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import with_answer_language
-from halo_forge.errors import option_of
 from halo_forge.results.causes.naming import WRONG_VALUE, is_only_outcome, without_names
 from halo_forge.results.caveats.answer_faults import is_code_cut
 from halo_forge.results.caveats.base import Affected, by_frequency
@@ -68,22 +68,34 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict, cause: str) -> 
     if sample.finish_reason in (FinishReason.REFUSED, FinishReason.FILTERED) or is_context_full:
         yield "the server refused, filtered or cut off the answer", "follow the advice of the caveat about that"
     if outcome is Outcome.NO_CODE and sample.episode is not None:
-        yield NO_CHANGE, "read some episodes in the HTML report; without an agent program, try another --agent-format"
+        yield (
+            NO_CHANGE,
+            say("read some episodes in the HTML report; without an agent program, try another [[--agent-format]]"),
+        )
     if outcome is Outcome.NO_CODE and verdict.detail.startswith(NO_CHANGE):
         yield NO_CHANGE, "see in a few samples which files their patches change, if any"
     may_be_cut = outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR) and is_only_outcome(cause)
     if may_be_cut and is_code_cut(problem, sample, verdict):
         more_tokens = _more("max_tokens", problem.sampling.max_tokens)
-        yield "the answer was cut at the token limit, and is no whole program", f"unless it loops, {more_tokens}"
+        yield "the answer was cut at the token limit, and is no whole program", say("unless it loops, ", more_tokens)
     if not sample.text.strip():
-        yield "the answer is empty", f"see whether the model's template, {_prompt_option(problem)} and --stop are right"
+        yield (
+            "the answer is empty",
+            say("see whether the model's template, ", _prompt_option(problem), " and [[--stop]] are right"),
+        )
     if outcome is Outcome.TIME_LIMIT:
         more_time = _more("time_limit", problem.limits.cpu_s)
-        yield "the program ran out of time", f"see whether programs wait for input that never comes; else {more_time}"
+        yield (
+            "the program ran out of time",
+            say("see whether programs wait for input that never comes; else ", more_time),
+        )
     if outcome is Outcome.MEMORY_LIMIT:
         yield "the program ran out of memory", _more("memory_limit", problem.limits.memory_mb)
     if outcome is Outcome.NO_CODE:
-        yield "there is no code in the answer", "check that the prompt asks for code, and that --prompt-style is right"
+        yield (
+            "there is no code in the answer",
+            say("check that the prompt asks for code, and that [[--prompt-style]] is right"),
+        )
     if outcome is Outcome.BAD_EDIT:
         yield "the edit cannot be applied", "see in a few samples whether they name the files as asked"
     if outcome is Outcome.OUTPUT_LIMIT:
@@ -98,23 +110,25 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict, cause: str) -> 
 
 def _more(key: str, own_limit: float | None) -> str:
     """How to raise a limit. An option does not override a problem's own limit."""
-    return f"give more with {option_of(key)}" if own_limit is None else f"raise the problems' own {key}"
+    return say(f"give more with [[--{key}]]") if own_limit is None else f"raise the problems' own {key}"
 
 
 def _prompt_option(problem: Problem) -> str:
-    return "--prompt-style" if problem.suffix is None else "--fim-template"
+    return say("[[--prompt-style]]") if problem.suffix is None else say("[[--fim-template]]")
 
 
 def _advice(cause: str, problem: Problem, sample: Sample, outcome: Outcome) -> str:
     if cause.startswith("ModuleNotFoundError") and "is not a package" not in cause and may_lack_package(problem, cause):
-        return "run the programs in an environment that has it: --python ENV (see halo-forge manual sandbox)"
+        return say("run the programs in an environment that has it: [[--python ENV]] (see halo-forge manual sandbox)")
     if outcome is not Outcome.COMPILE_ERROR:
         return "check that the prompt asks for what the tests call and a sandbox allows (see halo-forge manual sandbox)"
     if with_answer_language(problem, sample).language in _SCRIPTS:  # no library or flag helps a script to parse
         suspect = (
-            f"--stop or {_prompt_option(problem)}" if sample.episode is None else "the agent's way of writing files"
+            say("[[--stop]] or ", _prompt_option(problem))
+            if sample.episode is None
+            else "the agent's way of writing files"
         )
-        return f"read some answers, and see whether {suspect} leaves the code incomplete"
+        return say("read some answers, and see whether ", suspect, " leaves the code incomplete")
     if "cannot find package" in cause:  # Go; a small model often invents packages
         return "only Go's standard library is there; read some answers, and see whether the model invents imports"
     return "see whether the compiler lacks a header, a library or a flag, or the prompt says too little"

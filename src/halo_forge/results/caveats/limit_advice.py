@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from halo_forge.advice import say
 from halo_forge.models.token_limit import ANSWER_TOKENS, TokenLimit
 from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.schema import Result
@@ -34,9 +35,9 @@ def higher_limit(result: Result) -> dict[str, str]:
     limit = limit_of(result.run_record)
     assert limit is not None
     if has_cut_thinking(result):
-        return {"--think-budget": str(advised_budget(limit.total))}
+        return {say("[[--think-budget]]"): str(advised_budget(limit.total))}
     thinks = result.tokens.thinking_cut or result.tokens.thinking or result.run_record.model.thinking
     has_room = limit.has_room and not result.run_record.has_completion_prompts
     if (thinks or has_room) and limit.think_budget is None:  # the option then limits the thinking too
-        return {"--max-tokens": str(max(ANSWER_TOKENS + THINKING_TOKENS, 2 * limit.total))}
-    return {"--max-tokens": str(max(ANSWER_TOKENS, 2 * limit.max_tokens))}
+        return {say("[[--max-tokens]]"): str(max(ANSWER_TOKENS + THINKING_TOKENS, 2 * limit.total))}
+    return {say("[[--max-tokens]]"): str(max(ANSWER_TOKENS, 2 * limit.max_tokens))}

@@ -5,14 +5,18 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from dataclasses import replace
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import is_only_reasoning, strip_reasoning
 from halo_forge.errors import pluralise
 from halo_forge.results.caveats.answer_faults import is_code_cut
 from halo_forge.results.caveats.base import AnomalyCheck, Check, Judged, JudgedRun, listed_ids
 from halo_forge.types import Anomaly, Caveat, FinishReason, Outcome, Sample, Verdict
 
-MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE = "allow more with --think-budget", "allow more with --max-tokens"
-_LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
+MORE_THINKING_ADVICE, MORE_TOKENS_ADVICE = (
+    say("allow more with [[--think-budget]]"),
+    say("allow more with [[--max-tokens]]"),
+)
+_LONGER_CONTEXT_ADVICE = say("give the server a longer context, and start over with [[--fresh]]")
 
 
 class PromptTooLong(Check):
@@ -49,9 +53,9 @@ class ContextFull(AnomalyCheck):
             what = f"the {owner}'s context cut off {run.share(affected)} before the token limit"
             advice = _LONGER_CONTEXT_ADVICE.replace("server", owner)
             if owner == "server":
-                advice = (
-                    "give the server a longer context, and run the same command; "
-                    "only LM Studio, Ollama and llama-server then finish them, and other servers need --fresh"
+                advice = say(
+                    "give the server a longer context, and [[run the same command]]; "
+                    "only LM Studio, Ollama and llama-server then finish them, and other servers need [[--fresh]]"
                 )
             yield affected.caveat("context_full", what, advice)
 
@@ -75,7 +79,7 @@ class ConversationTooLong(Check):
         ):
             if affected.samples:
                 what = f"the conversation did not fit the model's context in {run.share(affected)}, {how}"
-                advice = "give the model a longer context, or lower --max-tokens or --tries"
+                advice = say("give the model a longer context, or lower [[--max-tokens]] or [[--tries]]")
                 yield affected.caveat("conversation_too_long", what, advice)
 
 
@@ -127,7 +131,7 @@ class CutOff(Check):
             caveat = affected.caveat("cut_off", what, more_tokens_advice(run, affected.problems))
             own_limits = {problem.id for problem in run.problems if problem.sampling.max_tokens}
             option_helps = run.record.has_sampling_options and not own_limits.issuperset(affected.problems)
-            yield replace(caveat, option="--max-tokens") if option_helps else caveat
+            yield replace(caveat, option=say("[[--max-tokens]]")) if option_helps else caveat
 
 
 def may_pass_with_more_tokens(judged: Judged, cause: Check | None) -> bool:
@@ -142,14 +146,14 @@ def may_pass_with_more_tokens(judged: Judged, cause: Check | None) -> bool:
 def more_tokens_advice(run: JudgedRun, ids: Container[str], *, is_for_thinking: bool = False) -> str:
     """What to do about samples that ended too early. A file of samples and a Python function have no option for it."""
     if is_for_thinking and not run.counts_of(OnlyReasoning).may_be_cut:
-        stop = "--stop" if run.record.has_sampling_options else "a stop sequence"
+        stop = say("[[--stop]]") if run.record.has_sampling_options else "a stop sequence"
         parser = "if the reasoning has the answer, correct the server's reasoning parser"
-        return f"none reached the token limit, so see whether {stop} or the model itself ended them; {parser}"
+        return say("none reached the token limit, so see whether ", stop, f" or the model itself ended them; {parser}")
     if not run.record.has_sampling_options:
         return "sample them again with a higher token limit"
     if is_for_thinking and not run.record.has_completion_prompts:  # a budget needs a chat
         return MORE_THINKING_ADVICE
     has_own_limit = {bool(problem.sampling.max_tokens) for problem in run.problems if problem.id in ids}
     if len(has_own_limit) != 1:  # they differ, or they are not known, as for later tries and unfinished runs
-        return f"{MORE_TOKENS_ADVICE}, or with a problem's own max_tokens if it has one"
+        return say(MORE_TOKENS_ADVICE, ", or with a problem's own max_tokens if it has one")
     return "raise the problems' own max_tokens" if all(has_own_limit) else MORE_TOKENS_ADVICE

@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from itertools import islice
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import with_answer_language
 from halo_forge.errors import pluralise
 from halo_forge.results.caveats import answer_faults
@@ -36,9 +37,9 @@ class MissingPackage(GroupedCheck[str]):
         return missing_module(judged.problem, judged.verdict)
 
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
-        advice = "install it in the environment of --python"
+        advice = say("install it in the environment of [[--python]]")
         if run.record.packages is None:  # the run had no --python
-            advice = "name an environment that has it with --python ENV"
+            advice = say("name an environment that has it with [[--python ENV]]")
         frequent = max(2, answer_faults.MIN_SHARE * run.result.samples.total)
         modules = run.result.missing_modules
         to_list = (
@@ -67,8 +68,9 @@ class MissingLibrary(GroupedCheck[str]):
 
         listed = ", ".join(f"{name} ({affected.samples})" for name, affected in libraries[:MAX_LISTED])
         what = f"{run.share(self.affected)} lack a library or a compiler flag, and count as failed: {listed}"
-        advice = (
-            "unless the model invented it, install it or name it in --compile-flags, and judge again with --rejudge"
+        advice = say(
+            "unless the model invented it, install it or name it in [[--compile-flags]], "
+            "and judge again with [[--rejudge]]"
         )
         yield self.affected.caveat("missing_library", what + (", …" if len(libraries) > MAX_LISTED else ""), advice)
 

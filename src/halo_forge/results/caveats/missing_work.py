@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from halo_forge.advice import say
 from halo_forge.errors import HOW_TO_RESUME, pluralise
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.results.caveats.base import Check, Judged, JudgedRun, listed_ids
@@ -14,8 +15,8 @@ from halo_forge.store.order import MIN_PROBLEMS
 from halo_forge.types import Caveat
 from halo_forge.types.verdict import ErrorCause
 
-MORE_TIME_ADVICE = "run the same command, without --fresh, to add as much time again"
-NO_TIME_FOR_A_SCORE = f"--max-time is over before its first {MIN_PROBLEMS} answers, which a score needs"
+MORE_TIME_ADVICE = say("[[run the same command]], without [[--fresh]], to add as much time again")
+NO_TIME_FOR_A_SCORE = say(f"[[--max-time]] is over before its first {MIN_PROBLEMS} answers, which a score needs")
 _MAX_REASON_CHARS = 300
 _MAX_REASONS = 100  # distinct ones that are counted
 
@@ -49,7 +50,9 @@ class Incomplete(Check):
         if not result.missing or result.unfinished is not None:
             return
         if result.ended_at_time_limit and not result.total:
-            what = f"NO SCORE: --max-time is over, and a score needs the answers to the first {MIN_PROBLEMS} problems"
+            what = say(
+                f"NO SCORE: [[--max-time]] is over, and a score needs the answers to the first {MIN_PROBLEMS} problems"
+            )
             yield Caveat("too_few_answers", what, MORE_TIME_ADVICE)
         elif result.beginning is not None:
             yield counted_part_caveat(result, result.beginning)
@@ -74,7 +77,7 @@ def counted_part_caveat(result: Result, beginning: CountedBeginning, compared_on
 
 def _ended_early(result: Result, covered: str) -> Caveat:
     if result.ended_at_time_limit:
-        return Caveat("time_limit", f"--max-time is over; {covered}", MORE_TIME_ADVICE)
+        return Caveat("time_limit", say(f"[[--max-time]] is over; {covered}"), MORE_TIME_ADVICE)
     what = f"NOT COMPLETE: {pluralise(result.missing, 'sample is', 'samples are')} missing; {covered}"
     return Caveat("incomplete", what, HOW_TO_RESUME, samples=result.missing)
 

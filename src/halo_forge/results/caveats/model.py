@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from halo_forge.advice import say
 from halo_forge.errors import pluralise
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.remote.discovery.model_names import is_same_name
@@ -60,8 +61,12 @@ class Refused(Check):
         rate = mean_pass_at_k([(n, c) for n, c in counts_without_refused if n], 1).value
         if rate is not None:
             what += f"; without them, pass@1 is {rate:.1%}"
-        remedy = "add --retry-refused (in a training, --fresh)" if run.record.is_generated else "sample them again"
-        yield affected.caveat("refused", what, f"if the server is at fault, fix it, and {remedy}")
+        remedy = (
+            say("add [[--retry-refused]] (in a training, [[--fresh]])")
+            if run.record.is_generated
+            else "sample them again"
+        )
+        yield affected.caveat("refused", what, say("if the server is at fault, fix it, and ", remedy))
 
 
 class OtherModel(GroupedCheck[str]):
@@ -76,8 +81,8 @@ class OtherModel(GroupedCheck[str]):
         others = [(name, affected) for name, affected in by_frequency(self.groups) if not is_same_name(name, named)]
         for name, affected in others[:MAX_LISTED]:
             what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {requested or run.result.model}"
-            advice = "load the model that you mean, and start over with --fresh"
-            advice += ", or give this name as --model-name if both names are one model"
+            advice = say("load the model that you mean, and start over with [[--fresh]]")
+            advice += say(", or give this name as [[--model-name]] if both names are one model")
             yield affected.caveat("other_model", what, advice)
 
 
@@ -98,7 +103,7 @@ class SeveralModels(GroupedCheck[str]):
         if len(models) > max(1, len(of_first_tries)) and not has_other_model:
             named = ", ".join(f"{samples} by {name}" for name, samples in models.most_common(MAX_LISTED))
             what = f"the samples come from {len(models)} versions or providers of the model ({named})"
-            advice = "name one version, and choose a gateway's provider with --request-field"
+            advice = say("name one version, and choose a gateway's provider with [[--request-field]]")
             yield Caveat("several_models", what, advice, run.result.total, run.result.samples.total)
 
 
@@ -107,8 +112,8 @@ class ThoughtAnyway(AnomalyCheck):
 
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if (affected := self.affected).samples:
-            what = f"the model thought in {run.share(affected)} in spite of --thinking off"
-            yield affected.caveat("thought_anyway", what, "send the server's own switch with --request-field")
+            what = say(f"the model thought in {run.share(affected)} in spite of [[--thinking off]]")
+            yield affected.caveat("thought_anyway", what, say("send the server's own switch with [[--request-field]]"))
 
 
 class Redrawn(Check):

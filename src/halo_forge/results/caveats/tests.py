@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from halo_forge.advice import say
 from halo_forge.errors import pluralise
 from halo_forge.problems.checks.set_warnings import has_idle_test
 from halo_forge.problems.projects.commits import SHOWS_TESTS
@@ -27,7 +28,9 @@ class NoTests(Check):
             ids = listed_ids([problem.id for problem in untested])
             what = f"tests are missing in {run.problem_share(untested)} ({ids}), "
             what += "so every answer that compiles passes there"
-            yield run.problem_caveat("no_tests", untested, what, "add tests, or choose the other problems with --only")
+            yield run.problem_caveat(
+                "no_tests", untested, what, say("add tests, or choose the other problems with [[--only]]")
+            )
 
 
 class IdleTests(Check):
@@ -37,7 +40,7 @@ class IdleTests(Check):
         if vacuous := list(filter(has_idle_test, run.problems)):
             ids = listed_ids([problem.id for problem in vacuous])
             what = f"the tests of {run.problem_share(vacuous)} ({ids}) only print, and cannot fail"
-            yield run.problem_caveat("idle_tests", vacuous, what, "choose the other problems with --only")
+            yield run.problem_caveat("idle_tests", vacuous, what, say("choose the other problems with [[--only]]"))
 
 
 class NotOfficialImages(Check):
@@ -57,7 +60,7 @@ class VisibleTests(Check):
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if visible := [problem for problem in run.problems if problem.metadata.get(SHOWS_TESTS)]:
             tasks = f"{len(visible)} of {pluralise(len(run.problems), 'task')}"
-            what = f"in {tasks}, an agent can read and run the tests that judge it (--show-tests)"
+            what = say(f"in {tasks}, an agent can read and run the tests that judge it ([[--show-tests]])")
             yield run.problem_caveat(VISIBLE_TESTS, visible, what, "read some patches, which may fit only those tests")
 
 
@@ -99,5 +102,7 @@ class ComparedByContent(Check):
 class FullFeedback(Check):
     def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
         if run.result.feedback is Feedback.FULL and run.result.samples.passed < run.result.samples.total:
-            what = "--feedback full can show the model hidden tests that it failed, so a later try may pass by copying"
-            yield Caveat("full_feedback", what, "--feedback errors keeps them hidden")
+            what = say(
+                "[[--feedback full]] can show the model hidden tests that it failed, so a later try may pass by copying"
+            )
+            yield Caveat("full_feedback", what, say("[[--feedback errors]] keeps them hidden"))

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
+from halo_forge.advice import say
 from halo_forge.report.content.numbers import format_dollars, format_seconds, format_significant
 from halo_forge.types import Prices, Sample, SampleKey
 from halo_forge.types.events import Event, Listener, Note, Progress
@@ -23,7 +24,9 @@ def advising_time_limit(listener: Listener) -> Listener:
         nonlocal has_advised
         if not has_advised and isinstance(event, Progress) and (event.seconds_left or 0) > _LONG_RUN_S:
             has_advised = True
-            listener(Note("note: this will take over an hour; with --max-time, such as 1h, you get a score by then"))
+            listener(
+                Note("note: this will take over an hour; with [[--max-time]], such as 1h, you get a score by then")
+            )
         listener(event)
 
     return listen
@@ -62,7 +65,9 @@ class Forecast:
         if self.prices is not None and (cost := self.prices.cost(usage)) is not None:
             parts.append(format_dollars(scale * cost, digits=2, cents_from=0.1))
 
-        option = "--stop-after-code" if self.may_stop_after_code else "--max-tokens"
+        option = say("[[--stop-after-code]]") if self.may_stop_after_code else say("[[--max-tokens]]")
         if any(answer.thinks for answer in answers):
-            option = "--think-budget or --thinking off"
-        return f"expected from the first {len(answers)} answers: about {', '.join(parts)}; {option} lowers that"
+            option = say("[[--think-budget]] or [[--thinking off]]")
+        return say(
+            f"expected from the first {len(answers)} answers: about {', '.join(parts)}; ", option, " lowers that"
+        )

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.registry import SERVER, EngineRequest, ModelSource
 from halo_forge.models.token_limit import USUAL_ANSWER_TOKENS
@@ -209,8 +210,10 @@ class Workload:
         limit = "" if self.agent.max_cost is None else ", and not at all against an episode's limit"
         others = "" if prices.source == "user" else " with the other prices"
         yield (
-            "the price of cached tokens is not known, and an agent reads mostly those; unless the service states its "
-            f"costs, they count in full in the run's cost{limit}; give --price-cached{others}"
+            say(
+                "the price of cached tokens is not known, and an agent reads mostly those; unless the service states "
+                f"its costs, they count in full in the run's cost{limit}; give [[--price-cached]]{others}"
+            )
         )
 
     def _long_reference_warnings(self) -> Iterator[str]:
@@ -220,11 +223,16 @@ class Workload:
         if too_long := [(p, tokens) for p, tokens in references if tokens > self._code_limit(p)]:
             longest, tokens = max(too_long, key=lambda pair: pair[1])
             has_own_limit = longest.sampling.max_tokens is not None
-            advice = "raise its max_tokens" if has_own_limit else f"give --max-tokens {suitable_max_tokens(tokens)}"
+            advice = (
+                "raise its max_tokens" if has_own_limit else say(f"give [[--max-tokens {suitable_max_tokens(tokens)}]]")
+            )
             yield (
-                f"references longer than the token limit: about {len(too_long)} of {len(references)} ('{longest.id}' "
-                f"has about {tokens:,} tokens, and the limit is {self._code_limit(longest):,}); "
-                f"a right answer may be cut off, so {advice}"
+                say(
+                    f"references longer than the token limit: about {len(too_long)} of {len(references)} "
+                    f"('{longest.id}' has about {tokens:,} tokens, and the limit is {self._code_limit(longest):,}); "
+                    "a right answer may be cut off, so ",
+                    advice,
+                )
             )
 
     def _code_limit(self, problem: Problem) -> int:

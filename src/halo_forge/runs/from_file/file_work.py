@@ -203,7 +203,7 @@ class FromFile:
             return ()
         marks = self._opening.marks
         what = f"the samples show that the chat template wrote {marks.start}, so a text without {marks.end} is thinking"
-        return (Note(f"note: {what}; --no-thinking-opened judges it as an answer"),)
+        return (Note(f"note: {what}; [[--no-thinking-opened]] judges it as an answer"),)
 
     def notes_on_prompts(self) -> tuple[Note, ...]:
         """Say if the samples are those of a run that had other prompts."""
@@ -273,7 +273,7 @@ class FileWork(RunWork):
         if not missing:
             return ()
         fact = f"the official rate counts {pluralise(len(missing), 'instance')} without a prediction as not resolved"
-        return (Note(f"note: {fact}; to score a part of the set, give --only"),)
+        return (Note(f"note: {fact}; to score a part of the set, give [[--only]]"),)
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         return self.file.result_lines(self.counted(store.read_judged()))

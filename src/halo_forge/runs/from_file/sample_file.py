@@ -87,7 +87,9 @@ class CountedSamples:
             return False
         if not isinstance(before, str) and isinstance(now, _FileStat) and _hash(self.path, before.size) == self.sha256:
             return now.size > before.size
-        raise SampleFileError(f"{self.path} was changed or removed while it was judged; score it again, with --fresh")
+        raise SampleFileError(
+            f"{self.path} was changed or removed while it was judged; score it again, with [[--fresh]]"
+        )
 
 
 def changed_sample(

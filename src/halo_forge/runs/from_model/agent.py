@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from halo_forge._util.readers.loader_names import without_function
-from halo_forge.advice import offer
+from halo_forge.advice import offer, say
 from halo_forge.errors import UserError
 from halo_forge.problems.registry import SET_FILE
 from halo_forge.runs.from_model.overlay import read_overlay
@@ -58,7 +58,7 @@ def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
         config = replace(config, variables={**config.variables, "step_limit": spec.max_steps})
     settings = _agent_settings(spec, config)
     for note in _notes(spec, config):
-        listener(Note(f"note: --agent-config: {note}"))
+        listener(Note(say("note: [[--agent-config]]: ", note)))
     return AgentSolver(config, replace(settings, overlay=_overlay(spec)))
 
 
@@ -75,7 +75,7 @@ def _config(spec: RunSpec) -> AgentConfig:
     config = read_config(str(spec.agent_config))
     if chosen_format not in (None, config.format):
         raise UserError(
-            f"--agent-config {spec.agent_config} is for the format {config.format}; leave --agent-format out"
+            f"[[--agent-config {spec.agent_config}]] is for the format {config.format}; leave [[--agent-format]] out"
         )
     return config
 
@@ -88,7 +88,8 @@ def _agent_settings(spec: RunSpec, config: AgentConfig) -> AgentSettings:
         settings = replace(settings, max_cost=config.max_cost, prices=spec.prices)
     if settings.max_steps is None and settings.max_cost is None:
         raise UserError(
-            f"--agent-config {spec.agent_config} has no step limit, so an episode may never end; add --max-steps N"
+            f"[[--agent-config {spec.agent_config}]] has no step limit, so an episode may never end; "
+            "add [[--max-steps N]]"
         )
     return settings
 
@@ -104,8 +105,12 @@ def _notes(spec: RunSpec, config: AgentConfig) -> Iterator[str]:
     if config.max_cost is None:
         return
     no_effect = f"its cost limit of ${config.max_cost:g} has no effect"
-    advice = "" if spec.max_steps or config.max_steps else "; an episode may never end, unless you add --max-steps N"
+    advice = (
+        ""
+        if spec.max_steps or config.max_steps
+        else say("; an episode may never end, unless you add [[--max-steps N]]")
+    )
     if spec.prices is None or spec.prices.is_free:
-        yield f"{no_effect}, because the run has no prices for tokens{advice}"
+        yield say(f"{no_effect}, because the run has no prices for tokens", advice)
     elif callable(spec.model):
-        yield f"{no_effect}, because a function does not count its tokens{advice}"
+        yield say(f"{no_effect}, because a function does not count its tokens", advice)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from halo_forge.advice import say
 from halo_forge.types import FinishReason, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.thinking import advised_budget, has_unfinished_thinking
@@ -31,12 +32,12 @@ def warn_on_truncated_thinking(
         cut += _is_truncated_while_thinking(sample)
         if not has_warned and cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
             has_warned, tokens = True, advised_budget(limit)
-            fresh = " --fresh" if needs_fresh else ""
-            options = f"--think-budget {tokens}{fresh}"
+            fresh = say(" [[--fresh]]") if needs_fresh else ""
+            options = say(f"[[--think-budget {tokens}]]", fresh)
             if not is_chat():  # a budget needs chat prompts
-                options = f"--max-tokens {tokens}{fresh} (if a problem has its own max_tokens, raise that)"
+                options = say(f"[[--max-tokens {tokens}]]", fresh, " (if a problem has its own max_tokens, raise that)")
             what = f"{cut} of the last {seen} samples used up their tokens (at most {limit}) while thinking"
-            listener(Note.warning(f"{what}, and gave no final answer; stop with Ctrl-C, and add {options}"))
+            listener(Note.warning(say(f"{what}, and gave no final answer; stop with Ctrl-C, and add ", options)))
         yield sample
 
 

@@ -266,8 +266,8 @@ def _check_overrides(spec: RunSpec, problems: Sequence[Problem], listener: Liste
     heated = next((problem for problem in custom if problem.sampling.temperature), None)
     if spec.greedy and heated is not None:
         raise UserError(
-            f"--greedy is temperature 0, and problem '{heated.id}' has a temperature of "
-            f"{heated.sampling.temperature:g} of its own; leave --greedy out, or take it out of the file"
+            f"[[--greedy]] is temperature 0, and problem '{heated.id}' has a temperature of "
+            f"{heated.sampling.temperature:g} of its own; leave [[--greedy]] out, or take it out of the file"
         )
     if custom and not callable(spec.model):  # a function does its own sampling
         total = pluralise(len(problems), "problem has its", "problems have their")

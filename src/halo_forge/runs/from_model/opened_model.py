@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError
 from halo_forge.models.base import GGUF_ENGINES, Engine, Sampler, capabilities
 from halo_forge.models.default_sampling import describe_sampling, with_model_sampling
@@ -136,7 +137,7 @@ class OpenedModel:
         may_use_more = spec.gpus is None and self.engine.info.engine in TORCH_ENGINES
         tells_of_idle = may_use_more and spec.policy.reviews_set_up
         if tells_of_idle and (idle := idle_note(cards_per_replica(spec.engine_option) or 1, card_count())):
-            listener(Note(f"note: {idle}"))
+            listener(Note(say("note: ", idle)))
 
 
 @contextlib.contextmanager
@@ -186,7 +187,7 @@ def _open(
     model = _with_files(model, source)
     if model.weights is not None and spec.policy.reviews_set_up:  # a training's cycle may really have learned nothing
         for unused in adapter_caveats(model.weights):
-            raise ModelError(f"{unused.what}; {unused.advice}")
+            raise ModelError(unused.what, "; ", unused.advice)
     return model
 
 

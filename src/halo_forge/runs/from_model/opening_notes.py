@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from halo_forge._util.verbose import is_verbose
+from halo_forge.advice import say
 from halo_forge.errors import pluralise
 from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings, runs_on_this_cpu
 from halo_forge.models.preview import engine_plan
@@ -59,10 +60,10 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
         if choice.thinking is not None:
             reason = "by default" if settings.thinking is None else "as asked"
             if settings.reasoning_effort is not None:  # it may switch thinking on or off
-                reason = f"with --reasoning-effort {settings.reasoning_effort}"
-            thinking = f"; thinking is {'on' if choice.thinking else 'off'} {reason}"
+                reason = say(f"with [[--reasoning-effort {settings.reasoning_effort}]]")
+            thinking = say(f"; thinking is {'on' if choice.thinking else 'off'} ", reason)
         if thinking or choice.reason != WITH_TEMPLATE.reason or is_verbose():  # a chat model's chat is no news
-            yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
+            yield Note(say(f"prompts: {choice.style}, because {choice.reason}", thinking))
         if choice.warning is not None:
             yield Note.warning(choice.warning)
         if choice.date == TODAY:
@@ -71,7 +72,7 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
         yield kept_revision_note(settings.prompt_revision, new.prompt_revision)
     kept, usual = settings.limit, new.limit
     if kept != usual and not kept.has_room and "max_tokens" not in (settings.left_to_server or ()):
-        yield Note(f"note: the stored run keeps --max-tokens {kept.max_tokens}; --fresh gives {usual}")
+        yield Note(f"note: the stored run keeps [[--max-tokens {kept.max_tokens}]]; [[--fresh]] gives {usual}")
 
 
 def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) -> Note:
@@ -82,13 +83,13 @@ def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) ->
     if missing_tokens:
         lacks = f"the model has no token {missing_tokens[0]}, so expect a low score"
         return Note.warning(f"fill-in-the-middle with the template {named}: {lacks}")
-    reason = "--fim-template asks for it" if is_given else "the model has its tokens"
-    return Note(f"template: {named}, because {reason}")
+    reason = say("[[--fim-template]] asks for it") if is_given else "the model has its tokens"
+    return Note(say(f"template: {named}, because ", reason))
 
 
 def kept_revision_note(revision: int, newest: int) -> Note:
     """A note that a resumed run keeps the older prompt revision with which it was started."""
-    return Note(f"note: the stored run keeps revision {revision} of the prompts; --fresh gives {newest}")
+    return Note(f"note: the stored run keeps revision {revision} of the prompts; [[--fresh]] gives {newest}")
 
 
 def nothing_generated_note(store: RunStore, samples: int) -> Note:
@@ -96,7 +97,7 @@ def nothing_generated_note(store: RunStore, samples: int) -> Note:
     first = next(iter(store.read_judged()), None) or next(iter(store.waiting()))
     date = datetime.fromtimestamp(first.times.generated_at or store.files.run.stat().st_mtime)
     stored = f"the stored run of {date:%Y-%m-%d %H:%M} has {pluralise(samples, 'sample')} already"
-    return Note(f"nothing is generated: {stored}; to ask the model again, add --fresh")
+    return Note(f"nothing is generated: {stored}; to ask the model again, add [[--fresh]]")
 
 
 def placement_note(placement: Placement) -> Note:

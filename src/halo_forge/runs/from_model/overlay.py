@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import UserError, os_errors, quote, quote_path
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types import Problem
@@ -22,23 +23,23 @@ def read_overlay(with_files: str | Path | None, without_files: Sequence[str]) ->
     if with_files is None:
         return Overlay(Tree(), without) if without else None
 
-    option = f"--with-files {quote_path(str(with_files))}"
+    option = say(f"[[--with-files {quote_path(str(with_files))}]]")
     if not os.path.isdir(with_files):
-        raise UserError(f"{option}: there is no such folder; give one that has the files, such as AGENTS.md")
+        raise UserError(option, ": there is no such folder; give one that has the files, such as AGENTS.md")
     folder = Path(os.path.realpath(with_files))
     files: dict[str, bytes] = {}
     executable, size = set(), 0
-    with os_errors(UserError, f"{option} can't be read"):
+    with os_errors(UserError, say(option, " can't be read")):
         for name, file in _walk(option, folder, [folder], prefix=""):
             status = file.stat()
             size += status.st_size
             if len(files) == _MAX_FILES or size > _MAX_MB * 1024**2:
-                raise UserError(f"{option} has more than {_MAX_FILES:,} files or {_MAX_MB} MB; give a smaller folder")
+                raise UserError(option, f" has more than {_MAX_FILES:,} files or {_MAX_MB} MB; give a smaller folder")
             files[name] = file.read_bytes()
             if status.st_mode & 0o100:
                 executable.add(name)
     if not files:
-        raise UserError(f"{option} has no files; for a run without any, leave the option out")
+        raise UserError(option, " has no files; for a run without any, leave the option out")
     return Overlay(Tree(files, frozenset(executable)), without, folder.name)
 
 
@@ -49,31 +50,34 @@ def _walk(option: str, top: Path, parents: Sequence[Path], prefix: str) -> Itera
         if entry.name == ".git":  # a skill may be a clone
             continue
         if not real.is_relative_to(top):
-            raise UserError(f"{option}: the link {quote(name)} leaves the folder; replace it with a copy")
+            raise UserError(option, f": the link {quote(name)} leaves the folder; replace it with a copy")
         if real.is_dir() and real not in parents:
             yield from _walk(option, top, [*parents, real], f"{name}/")
         elif real.is_file() and is_safe_relative_path(name):
             yield name, real
         else:
-            raise UserError(f"{option}: {quote(name)} is no ordinary file, or a link to none; remove it")
+            raise UserError(option, f": {quote(name)} is no ordinary file, or a link to none; remove it")
 
 
 def refuse_hidden_tests(overlay: Overlay, spec: RunSpec, output: Path, problems: Sequence[Problem]) -> None:
     """Raise `UserError` if the added files include the set, the results, or a hidden file of some task."""
     if spec.with_files is None:
         return
-    option, advice = f"--with-files {quote_path(str(spec.with_files))}", "give a folder with only the agent's files"
+    option, advice = (
+        say(f"[[--with-files {quote_path(str(spec.with_files))}]]"),
+        "give a folder with only the agent's files",
+    )
     sets = [spec.prompts] if isinstance(spec.prompts, str) and os.path.exists(spec.prompts) else []
     for path in (*sets, str(output)):
         if Path(os.path.realpath(path)).is_relative_to(os.path.realpath(spec.with_files)):
-            raise UserError(f"{option} contains {quote_path(path)}, which shows hidden tests; {advice}")
+            raise UserError(option, f" contains {quote_path(path)}, which shows hidden tests; {advice}")
 
     added = overlay.tree.files
     names = {content: name for name, content in added.items() if len(content) >= _MIN_COPY_BYTES}
     for problem in problems:
         for path, text in _hidden_files(problem):
             if name := path if path in added else names.get(text.encode(errors="replace")):
-                raise UserError(f"{option}: {quote(name)} is a hidden file of {quote(problem.id)}; {advice}")
+                raise UserError(option, f": {quote(name)} is a hidden file of {quote(problem.id)}; {advice}")
 
 
 def _hidden_files(problem: Problem) -> Iterable[tuple[str, str]]:

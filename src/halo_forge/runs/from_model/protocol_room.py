@@ -9,6 +9,7 @@ import threading
 from dataclasses import replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, ServesWeights
 from halo_forge.models.messages import Message, Prompt, Request
@@ -43,18 +44,18 @@ def with_room_to_think(
         return request
 
     roomy = replace(settings.limit, think_room=thinking.THINKING_TOKENS)
-    more = f"{roomy} tokens, and not the protocol's {settings.limit}; --max-tokens sets another limit"
+    more = say(f"{roomy} tokens, and not the protocol's {settings.limit}; [[--max-tokens]] sets another limit")
     thinks = choice.thinking if settings.reasoning_effort is None else settings.reasoning_effort != "none"
     if thinks is None and not isinstance(engine, ServesWeights):
         thinks = weights is not None and _always_thinks(weights, settings)
     elif thinks is None and dry_run:
-        listener(Note(f"note: if the model turns out to think, an answer may have {more}"))
+        listener(Note(say("note: if the model turns out to think, an answer may have ", more)))
     elif thinks is None:
         first = prompt_for(request.chosen.selection.problems[0], engine.settings)
         thinks = _answers_with_thinking(engine, first, cancel)
     if not thinks:
         return request
-    listener(Note(f"note: the model thinks, so an answer may have {more}"))
+    listener(Note(say("note: the model thinks, so an answer may have ", more)))
     return replace(request, sampling=settings.with_limit(roomy))
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
+from halo_forge.advice import say
 from halo_forge.errors import StoreError, pluralise, quote_path
 from halo_forge.models.messages import as_object
 from halo_forge.models.prompts.prompting import CONVERSATION_CONTEXT, MESSAGE_TOKENS
@@ -114,8 +115,8 @@ class RaisedLimits:
             return
         if config.name_with(agent.max_cost, steps) == agent.prompts:
             raise StoreError(
-                f"{quote_path(str(files.result))} has a step_limit of {steps}; to continue it, keep that in the file "
-                f"of --agent-config, and give --max-steps {config.max_steps}"
+                f"{quote_path(str(files.result))} has a step_limit of {steps}; to continue it, "
+                f"keep that in the file of [[--agent-config]], and give [[--max-steps {config.max_steps}]]"
             )
 
     def check(self, files: RunFiles, requested: RunRecord) -> None:
@@ -126,11 +127,11 @@ class RaisedLimits:
             return
 
         start = f"{quote_path(str(files.result))} cannot continue at a higher cost_limit"
-        advice = f"keep {self.stored.agent.max_cost:g}, or start a new run with another --output"
+        advice = say(f"keep {self.stored.agent.max_cost:g}, or start a new run with another [[--output]]")
         if self.config.mentions_cost_limit:
-            raise StoreError(f"{start}: its prompts name the limit, so the model has planned for that one; {advice}")
+            raise StoreError(f"{start}: its prompts name the limit, so the model has planned for that one; ", advice)
         if not all(episode.can_continue for episode in _episodes(files) if episode.ending is Ending.COST_LIMIT):
-            raise StoreError(f"{start}: an earlier version did not store what the server needs back; {advice}")
+            raise StoreError(f"{start}: an earlier version did not store what the server needs back; ", advice)
 
     def notes(self, files: RunFiles) -> Iterator[Note]:
         """What happens when the run is opened."""
@@ -162,8 +163,8 @@ class RaisedLimits:
             yield Note(f"{longer}: the episodes that filled a shorter one continue")
         if final:
             yield Note.warning(
-                f"{longer}, but {pluralise(len(final), 'stored episode')} that filled a shorter one cannot "
-                "continue; for a score at the longer context, start a new run with another --output"
+                f"{longer}, but {pluralise(len(final), 'stored episode')} that filled a shorter one cannot continue; "
+                "for a score at the longer context, start a new run with another [[--output]]"
             )
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
+from halo_forge.advice import say
 from halo_forge.problems.base import ProblemSet
 from halo_forge.runs.resuming.digests import verdict_digest
 from halo_forge.store import RunStore
@@ -65,7 +66,7 @@ def recorded_caveats(model: ModelRecord) -> Iterator[Caveat]:
         yield Caveat("weights_changed", model.weights_warning)
     if revisions := " and ".join(map(str, model.mixed_prompts)):
         what = f"the parts have revisions {revisions} of the agent program's set-up"
-        yield Caveat("mixed_prompts", what, "for one set-up, repeat the earlier parts with --fresh")
+        yield Caveat("mixed_prompts", what, say("for one set-up, repeat the earlier parts with [[--fresh]]"))
 
 
 def set_model(store: RunStore, model: ModelRecord) -> None:

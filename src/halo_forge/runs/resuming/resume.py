@@ -16,7 +16,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from halo_forge.advice import offer
+from halo_forge.advice import offer, say
 from halo_forge.answers.opened_thinking import with_marked_thinking
 from halo_forge.errors import OtherWeights, ResultFileError, StoreError
 from halo_forge.problems import ProblemSet
@@ -199,7 +199,7 @@ class Resumption:
             reconcile=self.reconcile,
         )
         if (summary := self.staleness.summary()) is not None:
-            listener(Note(f"note: {summary}"))
+            listener(Note(say("note: ", summary)))
         for note in notes:
             listener(note)
         if self.higher_limit is not None:
@@ -275,8 +275,8 @@ class Resumption:
             return
 
         if not self.spec.policy.asks_model:
-            what = f"its answers are to other problems or prompts ({join_differences(changes)})"
-            raise StoreError(f"{what}; name the original problems with --prompts, or measure the model again")
+            what = say("its answers are to other problems or prompts (", join_differences(changes), ")")
+            raise StoreError(what, "; name the original problems with [[--prompts]], or measure the model again")
         refusal = different_run(files, changes, self._output_for_temperature(stored, requested))
         raise OtherWeights(str(refusal)) if reuse.has_other_files(stored, requested) else refusal
 

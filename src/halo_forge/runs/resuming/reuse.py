@@ -13,6 +13,7 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import pluralise
 from halo_forge.models.base import GGUF_ENGINES
 from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
@@ -162,13 +163,15 @@ def check_weights(stored: RunRecord, fingerprint: JSONObject, *, other_address: 
     if other_address is not None:
         return ModelChanges((f"its samples are of {other_address}, which is not known to have the same weights",))
 
-    advice = "if the model has changed, add --fresh"
+    advice = say("if the model has changed, add [[--fresh]]")
     if comparison.match is Match.UNSURE:
         causes = "another checkpoint or adapter does that, but so do other hardware, builds and options of the server"
-        return ModelChanges(warning=f"the server's model may have changed: {comparison.observed}; {causes}; {advice}")
+        return ModelChanges(
+            warning=say(f"the server's model may have changed: {comparison.observed}; {causes}; ", advice)
+        )
     why = "an earlier version stored the run" if not before and fingerprint else "the server does not show that"
     what = "whether the server still has the same weights was not checked"
-    return ModelChanges(unchecked=f"{what}, because {why}; {advice}")
+    return ModelChanges(unchecked=say(f"{what}, because {why}; ", advice))
 
 
 def with_new_evidence(stored: RunRecord, requested: RunRecord) -> RunRecord:

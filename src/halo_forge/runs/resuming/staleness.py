@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 
+from halo_forge.advice import say, say_all
 from halo_forge.errors import first_few, pluralise, quote
 from halo_forge.problems import ProblemSet
 from halo_forge.runs.resuming import reuse
@@ -74,13 +75,13 @@ class Staleness:
             redone.append(f"{what} new answers, because the prompt has changed ({_names(reworded)})")
         if rejudged and self.reasons:
             what = "all answers are" if rejudged == self.answered else f"the answers to {_count(rejudged)} are"
-            redone.append(f"{what} judged again, because {' and '.join(self.reasons)}")
+            redone.append(say(f"{what} judged again, because ", say_all(" and ", self.reasons)))
         if not redone:
             return None
 
         untouched = self.answered - reworded - rejudged
         kept = f"the answers and verdicts of {_count(untouched)} are kept" if untouched else "no answer is lost"
-        return "; ".join([*redone, kept])
+        return say_all("; ", [*redone, kept])
 
 
 def find_staleness(
@@ -199,7 +200,7 @@ def _reasons(
     elif retested:
         yield f"the tests have changed ({_names(retested)})"
     if judge_changes:
-        yield f"the judge has changed ({join_differences(judge_changes, _MAX_SHOWN)})"
+        yield say("the judge has changed (", join_differences(judge_changes, _MAX_SHOWN), ")")
     if has_other_revision:
         yield f"the judge now has revision {JUDGE_REVISION}"
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from halo_forge.advice import say
 from halo_forge.errors import StoreError, pluralise, quote_path
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
@@ -27,15 +28,17 @@ def ended_at_limit(sample: Sample) -> bool:
 
 def check_continuable(files: RunFiles, stored: RunRecord, requested: RunRecord) -> None:
     """Raise `StoreError` unless continuing is equivalent to having run with the higher limit from the start."""
-    advice = f"keep --max-steps {stored.agent.max_steps}, or start a new run with another --output"
-    start = f"{quote_path(str(files.result))} cannot continue at --max-steps {requested.agent.max_steps}"
+    advice = say(f"keep [[--max-steps {stored.agent.max_steps}]], or start a new run with another [[--output]]")
+    start = say(f"{quote_path(str(files.result))} cannot continue at [[--max-steps {requested.agent.max_steps}]]")
     if stored.agent.program is not None:
-        raise StoreError(f"{start}: an agent program can't continue an episode; {advice}")
+        raise StoreError(start, ": an agent program can't continue an episode; ", advice)
     if stored.prompt_names_step_limit or requested.prompt_names_step_limit:
-        raise StoreError(f"{start}: its prompts name the step limit, so the model has planned for that one; {advice}")
+        raise StoreError(start, ": its prompts name the step limit, so the model has planned for that one; ", advice)
     at_limit = (line.sample for line in stored_samples(files, ended_at_limit))
     if keys := {sample.key for sample in at_limit if sample.episode and not sample.episode.can_continue}:
         raise StoreError(
-            f"{start}: an earlier version stored {pluralise(len(keys), 'episode')} without the thinking and the "
-            f"signatures that the server needs back; {advice}"
+            start,
+            f": an earlier version stored {pluralise(len(keys), 'episode')} without the thinking and the signatures "
+            "that the server needs back; ",
+            advice,
         )

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from halo_forge.advice import say
 from halo_forge.errors import NeedsNewRun, StoreError, quote_path
 from halo_forge.models.base import (
     ContinuesAnswers,
@@ -32,7 +33,9 @@ from halo_forge.store.reopening import stored_samples
 from halo_forge.types import Anomaly, FinishReason, Problem, PromptStyle, Sample, thinking
 
 _MIN_CONTEXT_RISE = 128  # tokens; the counts of a continued answer can be a little too low
-_WHY_NEW_RUN = "and drawing it again would favour short answers; start a new run with another --output, or --fresh"
+_WHY_NEW_RUN = say(
+    "and drawing it again would favour short answers; start a new run with another [[--output]], or [[--fresh]]"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +88,7 @@ class HigherLimit:
             thought = min(_thought(sample), old.think_budget or tokens)
             if tokens > new.max_total_tokens or thought > (new.think_budget or thought):
                 what = f"its answer to '{sample.problem_id}' has {tokens:,} tokens already"
-                raise self._refusal(files, f"{what}; give a higher limit, or another --output")
+                raise self._refusal(files, say(f"{what}; give a higher limit, or another [[--output]]"))
 
     def check_engine(self, files: RunFiles, engine: Engine | Sampler, settings: SamplingSettings) -> None:
         """Raise `StoreError` unless `engine` can finish the cut answers."""
@@ -101,7 +104,7 @@ class HigherLimit:
         return settings if problem is None else settings.of(problem)
 
     def _refusal(self, files: RunFiles, why: str) -> StoreError:
-        return StoreError(f"{quote_path(str(files.result))} cannot continue at a token limit of {self.new}: {why}")
+        return StoreError(f"{quote_path(str(files.result))} cannot continue at a token limit of {self.new}: ", why)
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +195,7 @@ def is_reproducible(engine: Engine | Sampler, settings: SamplingSettings) -> boo
 
 def _cannot_continue(engine: Engine | Sampler, cut: Sample) -> str:
     who = "the server" if engine.info.engine == "openai" else f"engine {engine.info.engine}"
-    return f"{who} cannot continue the answer to '{cut.problem_id}', {_WHY_NEW_RUN}"
+    return say(f"{who} cannot continue the answer to '{cut.problem_id}', ", _WHY_NEW_RUN)
 
 
 def has_room(sample: Sample, settings: SamplingSettings) -> bool:

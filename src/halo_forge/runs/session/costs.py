@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models.registry import ENGINES, SERVER, ModelSource
 from halo_forge.models.spending import Spending
@@ -31,12 +32,16 @@ def chosen_prices(given: Prices | None, listed: Prices | None) -> Prices | None:
 
 def require_server(settings: RunSettings, engine: str) -> None:
     if settings.max_cost is not None and engine != SERVER:
-        raise UserError(f"--max-cost limits the requests to a server, and this model has engine {engine}; leave it out")
+        raise UserError(
+            f"[[--max-cost]] limits the requests to a server, and this model has engine {engine}; leave it out"
+        )
 
 
 def require_prices(settings: RunSettings, listed: Prices | None) -> None:
     if settings.max_cost is not None and settings.prices is None and listed is None:
-        raise ModelError("--max-cost needs the model's prices, and none are listed; give --price-in and --price-out")
+        raise ModelError(
+            "[[--max-cost]] needs the model's prices, and none are listed; give [[--price-in]] and [[--price-out]]"
+        )
 
 
 @contextmanager
@@ -73,7 +78,7 @@ def total_text(shared_limit: float, specs: Iterable[RunSpec]) -> str:
     spent = format_dollars(sum(run.known for run in runs), cents_from=1)
     if estimated := sum(run.estimated for run in runs):
         spent += f" and an estimated {format_dollars(estimated, cents_from=1)}"
-    return f"all runs together have spent {spent}, of --max-cost {shared_limit:g}"
+    return say(f"all runs together have spent {spent}, of [[--max-cost {shared_limit:g}]]")
 
 
 def with_spending(result: Result, files: RunFiles, prices: Prices | None) -> Result:

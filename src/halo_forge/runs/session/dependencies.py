@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping
 from dataclasses import replace
 
+from halo_forge.advice import say
 from halo_forge.errors import pluralise
 from halo_forge.problems.base import ProblemSet
 from halo_forge.tasks.dependencies import store
@@ -39,7 +40,7 @@ def dependency_versions(
     """The dependencies' versions by name, for the ``tools`` setting. Raises `DependencyError` if one is missing."""
     needed = list(tasks.dependencies(problems.problems))
     is_description = " " in problems.source and not os.path.exists(problems.source)  # of rows, or of a plug-in
-    options = () if python is None else ("--python", python)  # a project's setup is built for one environment
+    options = () if python is None else (say("[[--python]]"), python)  # a project's setup is built for one environment
     versions = store.versions(needed, "SET" if is_description else problems.source, *options)
     states = ((dependency.name, dependency.state()) for dependency in needed)
     # An installed dependency has a remark only if its download failed, and Debian's package took its place.

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from halo_forge._util.readers.files import Source, open_file, read_text
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, ProblemFileError, UserError, pluralise
 from halo_forge.host import own_command
 from halo_forge.models.base import Engine, FewShot, GrowsContext, Sampler, capabilities
@@ -74,7 +75,7 @@ def preview_problems(spec: RunSpec, *, needs_real_ones: bool = False) -> ChosenP
     if (download.size_bytes or 0) > _MAX_PREVIEW_BYTES:
         size = f"{download.what} ({format_bytes(download.size_bytes or 0)})"
         raise UserError(
-            f"this dry run needs {size}; fetch that with {own_command()} data prepare, or leave --dry-run out"
+            f"this dry run needs {size}; fetch that with {own_command()} data prepare, or leave [[--dry-run]] out"
         )
     return choose_problems(spec)
 
@@ -109,7 +110,7 @@ def choose_problems(spec: RunSpec, *, is_preview: bool = False) -> ChosenProblem
         )
         chosen = ChosenProblems(problems.shard(*shard), problems, shard, settings)
     if spec.harness is not None:
-        reject_infilling_problems(chosen.problems.problems, "--protocol")
+        reject_infilling_problems(chosen.problems.problems, say("[[--protocol]]"))
         spec.harness.check(chosen.problems.problems)
     return chosen
 
@@ -142,7 +143,7 @@ def fitting_problems(
     return problems.fitting(limit)
 
 
-def read_ids(file: str | Path | None, option: str = "--only") -> list[str] | None:
+def read_ids(file: str | Path | None, option: str = say("[[--only]]")) -> list[str] | None:
     """The problem ids in the file that `option` names, one on each line; ``None`` if there is no file."""
     if file is None:
         return None
@@ -212,26 +213,26 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
         return None
     file, count = str(spec.few_shot), spec.n_few_shot
     examples = in_language_of(spec.verifier, load_problems(file))
-    reject_infilling_problems(examples.problems, "--few-shot")
+    reject_infilling_problems(examples.problems, say("[[--few-shot]]"))
     for line in examples.notes:
-        listener(Note(f"note: --few-shot {file}: {line}"))
+        listener(Note(say(f"note: [[--few-shot {file}]]: ", line)))
     pool = tuple(problem for problem in examples.problems if problem.solution is not None)
     if not pool:
-        raise UserError(f"--few-shot {file}: no problem in it has a solution; add the key 'solution'")
+        raise UserError(f"[[--few-shot {file}]]: no problem in it has a solution; add the key 'solution'")
     if len(pool) < count:
-        raise UserError(f"--n-few-shot {count}: {file} has only {pluralise(len(pool), 'problem')} with a solution")
+        raise UserError(f"[[--n-few-shot {count}]]: {file} has only {pluralise(len(pool), 'problem')} with a solution")
     needed = {p.language for p in problems.problems if p.fault is None}  # an unreadable problem is marked as Python
     offered = {problem.language for problem in pool}
     if needed and needed.isdisjoint(offered):
         raise UserError(
-            f"--few-shot {file} is {', '.join(sorted(offered))}, and the problems are {', '.join(sorted(needed))}; "
+            f"[[--few-shot {file}]] is {', '.join(sorted(offered))}, and the problems are {', '.join(sorted(needed))}; "
             "take other examples, or add the key 'language' to them"
         )
     few_shot = FewShot(examples.name, count, pool)
     for problem in problems.problems:
         if (got := len(few_shot.shots_for(problem))) < count:
             raise UserError(
-                f"--n-few-shot {count}: problem '{problem.id}' is in {file} itself and would get only {got}; "
+                f"[[--n-few-shot {count}]]: problem '{problem.id}' is in {file} itself and would get only {got}; "
                 "add examples, or lower it"
             )
     return few_shot if count else None

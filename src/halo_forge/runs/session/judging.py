@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import program_digest
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import EngineError, UserError
@@ -215,7 +216,7 @@ def open_judging(
     config = settings.judge_config(problems.limits if protocol is None else protocol.limits)
     if config.python is None and (environment := environment_of(problems.problems)) is not None:
         config = replace(config, python=environment)
-        listener(Note(f"note: judging in {environment}, with which the set was made; --python names another"))
+        listener(Note(f"note: judging in {environment}, with which the set was made; [[--python]] names another"))
     if settings.verifier == AUTO:
         problems = mark_unjudgeable(problems, _in_unknown_languages(problems))
     require_tools(problems.problems, settings.verifier)
@@ -223,21 +224,21 @@ def open_judging(
         for line in problems.reading.lines(problems.name, problems.problems):
             listener(Note(line, kind=NoteKind.READING))
     for line in problems.notes:
-        listener(Note(f"note: {line}"))
+        listener(Note(say("note: ", line)))
     with open_judge(config, cancel) as opened, contextlib.ExitStack() as stack:
         stack.callback(save_facts)
         sandbox, context, verifier = opened.sandbox, opened.context, opened.verifier
         if sandbox.notice is not None:
-            listener(Note(f"note: {sandbox.notice}"))
+            listener(Note(say("note: ", sandbox.notice)))
         if settings.unsafe:
-            listener(Note("no sandbox: the programs will run with your own rights (--unsafe)", alarming=True))
+            listener(Note("no sandbox: the programs will run with your own rights ([[--unsafe]])", alarming=True))
         _check_commands(problems, settings.verifier)
         judgeable = (p for p in problems.problems if p.fault is None)  # an unreadable problem is marked as Python
         languages = frozenset(problem.language for problem in judgeable if problem.custom is None)
         if unknown := languages - verifier.languages:
             raise UserError(
-                f"verifier '{settings.verifier}' cannot judge {', '.join(sorted(unknown))} "
-                f"(it knows {', '.join(sorted(verifier.languages))}); leave --verifier out to choose by language"
+                f"verifier '{settings.verifier}' cannot judge {', '.join(sorted(unknown))} (it knows "
+                f"{', '.join(sorted(verifier.languages))}); leave [[--verifier]] out to choose by language"
             )
         tools = dict(verifier.prepare(languages))
         if all(problem.test_style is not TestStyle.PYTEST for problem in problems.problems):
@@ -282,9 +283,9 @@ def open_judging(
 def _in_unknown_languages(problems: ProblemSet) -> dict[str, str]:
     """The faults of the problems that would get a default language, although they ask for one that has no judge."""
     undecided = (p for p in problems.problems if p.language_is_inferred and p.custom is None and p.fault is None)
-    advice = "give it a 'command' that tests the answer, or name another language with --key language=NAME"
+    advice = say("give it a 'command' that tests the answer, or name another language with [[--key language=NAME]]")
     return {
-        problem.id: f"problem '{problem.id}' asks for {name}, which halo-forge cannot judge; {advice}"
+        problem.id: say(f"problem '{problem.id}' asks for {name}, which halo-forge cannot judge; ", advice)
         for problem in undecided
         if (name := requested_unknown_language(problem.prompt)) is not None
     }
@@ -294,15 +295,18 @@ def _check_commands(problems: ProblemSet, verifier_name: str) -> None:
     """Check that the chosen verifier can run the test commands that problems define themselves."""
     project = next((problem.id for problem in problems.problems if problem.is_tree), None)
     if project is not None and verifier_name != AUTO:
-        raise UserError(f"problem '{project}' is a project with its own commands; leave --verifier out")
+        raise UserError(f"problem '{project}' is a project with its own commands; leave [[--verifier]] out")
     with_command = [problem.id for problem in problems.problems if problem.custom is not None]
     if with_command and verifier_name not in (AUTO, CUSTOM):
         raise UserError(
-            f"problem '{with_command[0]}' is judged by its own 'command', not by {verifier_name}; leave --verifier out"
+            f"problem '{with_command[0]}' is judged by its own 'command', not by {verifier_name}; "
+            "leave [[--verifier]] out"
         )
     without = next((p.id for p in problems.problems if p.custom is None and p.fault is None), None)
     if without is not None and verifier_name == CUSTOM:
-        raise UserError(f"problem '{without}' has no 'command' for --verifier custom; add one, or leave --verifier out")
+        raise UserError(
+            f"problem '{without}' has no 'command' for [[--verifier]] custom; add one, or leave [[--verifier]] out"
+        )
 
 
 def runs_tests(verifier_name: str) -> bool:

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.readers.files import stem
+from halo_forge.advice import say
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.results.causes.error_line import first_reason
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instance_ids, official_folder
@@ -123,7 +124,7 @@ def _refuse_twin(result: Path) -> None:
     twin = result.parent / (f"{name}.json" if result.name == name else name)
     if result_name(twin) == name and not os.path.lexists(result) and Output(twin, _is_result).is_ours():
         shown = quote_path(str(twin))
-        raise StoreError(f"{quote_path(str(result))} would share its files with {shown}; choose another --output")
+        raise StoreError(f"{quote_path(str(result))} would share its files with {shown}; choose another [[--output]]")
 
 
 def official_outputs(result: Path) -> list[Output]:
@@ -150,13 +151,13 @@ def page_output(html: str | Path | None, name: str = "report", *, creates: Path 
     if html is None:
         return None
     if html == "":  # as from a shell variable that is not set
-        raise UserError("an empty --html does not name a file; try --html report.html")
+        raise UserError("an empty [[--html]] does not name a file; try [[--html report.html]]")
 
     file_name = f"{name.strip('.') or 'report'}.html"  # the folders . and .. have no name
     will_be_folder = Path(os.path.realpath(creates)).is_relative_to(os.path.realpath(html))
     page = Path(html, file_name) if will_be_folder else file_or_in_folder(str(html), file_name)
-    check_writable(page.parent, f"--html {quote_path(str(html))}", page.name)
-    return Output(page, _IS_PAGE, "--html")
+    check_writable(page.parent, say(f"[[--html {quote_path(str(html))}]]"), page.name)
+    return Output(page, _IS_PAGE, say("[[--html]]"))
 
 
 def validate_figures_folder(figures: str | None) -> Path | None:
@@ -164,9 +165,9 @@ def validate_figures_folder(figures: str | None) -> Path | None:
     if figures is None:
         return None
     if figures == "":
-        raise UserError("an empty --figures does not name a folder; try --figures figures/")
+        raise UserError("an empty [[--figures]] does not name a folder; try [[--figures figures/]]")
     folder = Path(figures)
-    check_writable(folder, f"--figures {quote_path(figures)}")
+    check_writable(folder, say(f"[[--figures {quote_path(figures)}]]"))
     from halo_forge.report.files.figures import check_installed
 
     check_installed()
@@ -185,13 +186,13 @@ def check_writable(folder: Path, what: str, file_name: str = "") -> None:
     existing = next(parent for parent in (folder, *folder.absolute().parents) if os.path.lexists(parent))
     if not existing.is_dir():
         kind = "file" if os.path.exists(existing) else "broken link"
-        raise UserError(f"{what}: {existing} is a {kind}, not a folder; choose another place")
+        raise UserError(what, f": {existing} is a {kind}, not a folder; choose another place")
     if not os.access(existing, os.W_OK):
-        raise UserError(f"{what}: {existing} cannot be written to; choose another place")
+        raise UserError(what, f": {existing} cannot be written to; choose another place")
     new_names = (folder / file_name).absolute().relative_to(existing.absolute()).parts
     longest = os.pathconf(existing, "PC_NAME_MAX") if hasattr(os, "pathconf") else 0  # Windows has none
     if any(len(os.fsencode(name)) > longest > 0 for name in new_names):
-        raise StoreError(f"{what}: File name too long; choose a shorter one")
+        raise StoreError(what, ": File name too long; choose a shorter one")
 
 
 def sample_results_output(spec: RunSpec, result: Path) -> Output:
@@ -205,9 +206,9 @@ def sample_results_output(spec: RunSpec, result: Path) -> Output:
     file = named_after.with_name(f"{name}_results.jsonl")
     if os.path.isdir(file.parent):
         if not os.access(file.parent, os.W_OK):
-            raise UserError(f"cannot write {file}; make its folder writable, or leave out --results-jsonl")
-        check_writable(file.parent, f"--results-jsonl {quote_path(str(file))}", file.name)
-    return Output(file, _has_our_verdicts, "--results-jsonl", advice="leave out --results-jsonl")
+            raise UserError(f"cannot write {file}; make its folder writable, or leave out [[--results-jsonl]]")
+        check_writable(file.parent, say(f"[[--results-jsonl]] {quote_path(str(file))}"), file.name)
+    return Output(file, _has_our_verdicts, say("[[--results-jsonl]]"), advice=say("leave out [[--results-jsonl]]"))
 
 
 def _has_our_verdicts(file: Path) -> bool:
@@ -265,7 +266,7 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
     if user_path is None or user_path == "-":
         return Path("results", f"{name}.json")
     if user_path == "":  # as from a shell variable that is not set
-        raise StoreError("an empty --output does not name a file; try --output results/x.json")
+        raise StoreError("an empty [[--output]] does not name a file; try [[--output results/x.json]]")
     path = Path(user_path)
     if not os.path.exists(path.parent) and os.path.isdir(real_parent := os.path.realpath(path.parent)):  # "new/.."
         path = Path(real_parent, path.name)

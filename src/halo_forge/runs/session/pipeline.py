@@ -107,7 +107,7 @@ class Pipeline:
             for thread in threads:
                 thread.start()
         except RuntimeError:
-            self._error = UserError(f"the system refuses {self.workers} threads for judging; give fewer --workers")
+            self._error = UserError(f"the system refuses {self.workers} threads for judging; give fewer [[--workers]]")
         for thread in threads:
             while thread.is_alive():  # join() without a timeout would block signals
                 self._forget_old_failures()

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.processes.remote import to_picklable_error
-from halo_forge.advice import from_stored
+from halo_forge.advice import from_stored, say
 from halo_forge.errors import (
     HOW_TO_RESUME,
     Cancelled,
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
 
 STOPPED_EARLY_NOTE = "generating stopped early: "
-_RETRY_ADVICE = "the result is kept; run the same command, without --fresh, to log it"
+_RETRY_ADVICE = say("the result is kept; [[run the same command]], without [[--fresh]], to log it")
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
 
 
@@ -122,9 +122,9 @@ def deliver(
         listener(Note(f"note: {origin}; {how_to_judge_again(result, ())}"))
     cause = None if failure is None else to_picklable_error(failure)  # the listener may be in another process
     if isinstance(failure, NeedsNewRun):
-        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}", kind=NoteKind.NEEDS_NEW_RUN, cause=cause))
+        listener(Note(say(f"{STOPPED_EARLY_NOTE}", failure), kind=NoteKind.NEEDS_NEW_RUN, cause=cause))
     elif failure is not None:
-        listener(Note(f"{STOPPED_EARLY_NOTE}{failure}; {advice}", kind=NoteKind.STOPPED_EARLY, cause=cause))
+        listener(Note(say(f"{STOPPED_EARLY_NOTE}", failure, "; ", advice), kind=NoteKind.STOPPED_EARLY, cause=cause))
     if result.total_unscored:
         scope = result.scope({problem.id for problem in problems.problems})
         stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))
@@ -135,8 +135,8 @@ def deliver(
         if others := sum(count for _, count in reasons[_MAX_REASONS:]):
             later = f" or {store.files.tries}" if result.total_unscored > result.unscored else ""
             listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}{later}"))
-        remedy = f"fix the cause, or ask halo-forge doctor; {advice}"
-        listener(Note(f"{pluralise(result.total_unscored, 'sample')} could not be judged; {remedy}"))
+        remedy = say("fix the cause, or ask halo-forge doctor; ", advice)
+        listener(Note(say(f"{pluralise(result.total_unscored, 'sample')} could not be judged; ", remedy)))
     return result
 
 
@@ -175,7 +175,7 @@ def write_page(page: Path, result: Path, listener: Listener) -> None:
     try:
         comparison = side_by_side(load_results([str(result)]).results)
     except ResultFileError as error:
-        listener(Note(f"no report: {error}"))
+        listener(Note(say("no report: ", error)))
         return
     write_comparison_page(page, comparison, listener)
 
@@ -213,9 +213,9 @@ def track(
         logged = LoggedRecords.read(files.trackers)
         records = records_of(logged.run_id)
         for tracker in trackers:
-            listener(Note(f"{tracker}: {_log_to_tracker(tracker, records, logged, listener, cancel)}"))
+            listener(Note(say(f"{tracker}: ", _log_to_tracker(tracker, records, logged, listener, cancel))))
     except StoreError as error:
-        listener(Note(f"not logged: {error}; {_RETRY_ADVICE}"))
+        listener(Note(say("not logged: ", error, "; ", _RETRY_ADVICE)))
 
 
 def _log_to_tracker(
@@ -229,6 +229,6 @@ def _log_to_tracker(
         with waiting(listener, f"logging to {tracker}"):
             reason = post(tracker, record, cancel)
         if reason is not None:
-            return f"not logged: {reason}; {_RETRY_ADVICE}"
+            return say(f"not logged: {reason}; ", _RETRY_ADVICE)
         logged.add(tracker, record)
     return f"logged as run {logged.run_id}"

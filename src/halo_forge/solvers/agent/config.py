@@ -143,7 +143,7 @@ class AgentConfig:
         try:
             return _compile_template(template).render({**self.variables, **variables})
         except Exception as error:  # an expression in a template may raise anything
-            raise UserError(f"a template of --agent-config fails: {first_line(error)}; correct it") from error
+            raise UserError(f"a template of [[--agent-config]] fails: {first_line(error)}; correct it") from error
 
     def mentions_step_limit(self, max_steps: int | None, system_prompt: str | None = None) -> bool:
         """Whether a template, or the user's `system_prompt`, seems to tell the model its step limit."""

@@ -19,6 +19,7 @@ import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from halo_forge._util.readers.files import Source, open_file, read_text
+from halo_forge.advice import say
 from halo_forge.errors import UserError, first_line, quote_path
 from halo_forge.solvers.agent.config import AgentConfig, SubmitRule, name_of, template_variables
 from halo_forge.types import CommandResult
@@ -87,7 +88,7 @@ class _File(_Section):
 
 def read_config(file: str) -> AgentConfig:
     """Read the configuration in a file. Raises `UserError` if the file is unreadable or invalid."""
-    source = Source(f"--agent-config {file}", UserError)
+    source = Source(say(f"[[--agent-config {file}]]"), UserError)
     installed = _installed_file(file)
     with open_file(installed or file, source, wanted="a YAML file of mini-swe-agent", extension=".yaml") as stream:
         text = read_text(stream, source)
@@ -118,7 +119,9 @@ def _installed_file(name: str) -> str | None:
             if file.name == name:
                 return str(file)
     if name == _LEADERBOARD_FILE:
-        raise UserError(f"--agent-config {name}: there is no such file; it comes with `pipx install mini-swe-agent`")
+        raise UserError(
+            f"[[--agent-config {name}]]: there is no such file; it comes with `pipx install mini-swe-agent`"
+        )
     return None
 
 

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
+from halo_forge.advice import say
 from halo_forge.models.base import Engine, Sampler, SamplingSettings
 from halo_forge.models.messages import Reply
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
@@ -33,7 +34,11 @@ class AgentSolver:
     def sampling(self, settings: SamplingSettings) -> SamplingSettings:
         temperature = settings.temperature if self.config.temperature is None else self.config.temperature
         return replace(
-            settings, temperature=temperature, needs_chat="--agent", reuses_prompts=True, offers_tools=self._has_tools
+            settings,
+            temperature=temperature,
+            needs_chat=say("[[--agent]]"),
+            reuses_prompts=True,
+            offers_tools=self._has_tools,
         )
 
     def check(self, model: Engine | Sampler, workspaces: Callable[[], LocalWorkspaces]) -> list[str]:

@@ -7,6 +7,7 @@ import threading
 from collections.abc import Sequence
 from dataclasses import replace
 
+from halo_forge.advice import say
 from halo_forge.errors import Cancelled, ModelError, NoToolCalls, quote
 from halo_forge.models.base import GGUF_ENGINES, Engine, GrowsContext, Sampler, capabilities
 from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool
@@ -19,7 +20,7 @@ _log = logging.getLogger(__name__)
 
 _ENOUGH_CONTEXT = 32_000  # tokens; a shorter context gets a warning
 _ENOUGH_FOR_REPOSITORY = 128_000
-_REFUSAL_ADVICE = "fix its server or its chat template, or try the other --agent-format"
+_REFUSAL_ADVICE = say("fix its server or its chat template, or try the other [[--agent-format]]")
 OUTPUT = "exit status 0\nREADME.md"  # the made-up result of every test call
 # A weak model may ignore one question. The wording differs, because greedy decoding would repeat the same reply.
 QUESTIONS = (
@@ -39,11 +40,11 @@ def as_engine(model: Engine | Sampler) -> Engine:
 
 def tool_advice(engine: Engine, *, has_text_format: bool = True) -> str:
     """Advice for the user in case tool calls fail. Raises `ModelError` if the engine does not support them."""
-    advice, text_format_advice = capabilities(engine).tool_advice, f"add --agent-format {AgentFormat.TEXT}"
+    advice, text_format_advice = capabilities(engine).tool_advice, say(f"add [[--agent-format {AgentFormat.TEXT}]]")
     if advice is None:
         alternative = text_format_advice if has_text_format else "give a GGUF file or a server"
-        raise ModelError(f"engine {engine.info.engine} has no tool calls; {alternative}")
-    return f"{advice}, or {text_format_advice}" if has_text_format else advice
+        raise ModelError(f"engine {engine.info.engine} has no tool calls; ", alternative)
+    return say(f"{advice}, or ", text_format_advice) if has_text_format else advice
 
 
 def check_tool_calls(engine: Engine, cancel: threading.Event) -> tuple[Message, ...]:
@@ -68,12 +69,12 @@ def first_tool_call(engine: Engine, advice: str, cancel: threading.Event) -> tup
         try:
             reply = _ask(engine, prompt, cancel)
         except NoToolCalls as refusal:
-            raise ModelError(f"{refusal}; {advice}") from refusal
+            raise ModelError(refusal, "; ", advice) from refusal
         calls, error = parse_tool_calls(reply, number)
         if calls:
             return question, replace(plain_step(reply), calls=tuple(replace(call, output=OUTPUT) for call in calls))
     symptom = reply.error or reply.refusal or error or f"its last reply was {quote(' '.join(reply.text.split()))}"
-    raise ModelError(f"{engine.info.name} made no valid tool call in {len(QUESTIONS)} tries ({symptom}); {advice}")
+    raise ModelError(f"{engine.info.name} made no valid tool call in {len(QUESTIONS)} tries ({symptom}); ", advice)
 
 
 def next_reply(engine: Engine, form: AgentFormat, question: str, steps: list[Step], cancel: threading.Event) -> Reply:
@@ -115,12 +116,17 @@ def repository_warnings(engine: Engine) -> list[str]:
         return []
     how = "give it a longer one"
     if engine.info.engine in GGUF_ENGINES:
-        how = "give --engine-option context=N, or start a new run with cache_type=q8_0, which needs less memory"
+        how = say(
+            "give [[--engine-option context=N]], or start a new run with cache_type=q8_0, which needs less memory"
+        )
     elif engine.info.engine == "vllm":
-        how = "give --engine-option max_model_len=N"
+        how = say("give [[--engine-option max_model_len=N]]")
     return [
-        f"the context has only {context:,} tokens, and work in a repository may need {_ENOUGH_FOR_REPOSITORY:,}, so "
-        f"long episodes will end early and lower the score; if the model supports more, {how}"
+        say(
+            f"the context has only {context:,} tokens, and work in a repository may need {_ENOUGH_FOR_REPOSITORY:,}, "
+            "so long episodes will end early and lower the score; if the model supports more, ",
+            how,
+        )
     ]
 
 

@@ -34,8 +34,8 @@ def stop_if_all_refused(samples: Iterable[Sample], first: Collection[SampleKey])
             held_samples.append(sample)
             if sum(refused.key in first for refused in held_samples) == len(first):
                 raise ModelError(
-                    f"each of the first {len(first)} episodes was refused ({sample.refusal}); fix the server or the "
-                    "chat template, and run the same command again"
+                    f"each of the first {len(first)} episodes was refused ({sample.refusal}); "
+                    "fix the server or the chat template, and [[run the same command]] again"
                 )
 
 

@@ -13,6 +13,7 @@ from typing import Annotated
 import msgspec
 
 from halo_forge._util.readers.files import read_toml
+from halo_forge.advice import say
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.types.episode import TOOL_ARGUMENT
 
@@ -82,10 +83,10 @@ def shipped_programs() -> list[str]:
 
 def read_program(name: str) -> Program:
     """Read the shipped program called `name`, or else the file at that path. Raises `UserError` if it is invalid."""
-    option, shipped = f"--agent-program {quote_path(name)}", shipped_programs()
+    option, shipped = say(f"[[--agent-program {quote_path(name)}]]"), shipped_programs()
     path = _SHIPPED_DIRECTORY / f"{name}.toml" if name in shipped else Path(name)
     if not os.path.lexists(path) and os.sep not in name and not path.suffix:
-        raise UserError(f"{option}: there is no such program or file; give a TOML file, or one of {', '.join(shipped)}")
+        raise UserError(option, f": there is no such program or file; give a TOML file, or one of {', '.join(shipped)}")
     content = read_toml(str(path), "halo-forge manual agent-programs")
     settings = _validate_settings({key.replace("-", "_"): value for key, value in content.items()}, option)
     return Program(settings.name or path.stem, option, Path(os.path.abspath(path)).parent, settings)
@@ -94,23 +95,23 @@ def read_program(name: str) -> Program:
 def _validate_settings(content: Mapping[str, object], option: str) -> ProgramSettings:
     known_keys = ProgramSettings.__struct_fields__
     if (unknown_key := next((key for key in content if key not in known_keys), None)) is not None:
-        raise UserError(f"{option}: there is no key {quote(unknown_key)}{did_you_mean(unknown_key, known_keys)}")
+        raise UserError(option, f": there is no key {quote(unknown_key)}{did_you_mean(unknown_key, known_keys)}")
     command = content.get("command")
     if not isinstance(command, str) or not command.strip():
-        raise UserError(f"{option}: it needs a command, as one string for bash; write command = '…'")
+        raise UserError(option, ": it needs a command, as one string for bash; write command = '…'")
     for key in ("needs", "read", "ignore"):
         if isinstance(content.get(key), str):
-            raise UserError(f"{option}: {key} has to be a list; put its value in [ ]")
+            raise UserError(option, f": {key} has to be a list; put its value in [ ]")
     for key in ("env", "files"):
         table = content.get(key)
         for name, value in table.items() if isinstance(table, dict) else ():
             if not isinstance(value, str):
-                raise UserError(f"{option}: {quote(name)} in {key} has to be a string; put it and its value in quotes")
+                raise UserError(option, f": {quote(name)} in {key} has to be a string; put it and its value in quotes")
     try:
         settings = msgspec.convert(content, ProgramSettings)
     except msgspec.ValidationError as error:
-        raise UserError(f"{option}: {error}; 'halo-forge manual agent-programs' describes the keys") from None
+        raise UserError(option, f": {error}; 'halo-forge manual agent-programs' describes the keys") from None
     for name in settings.files:
         if not name.startswith("~/") or ".." in Path(name).parts or name.endswith("/"):
-            raise UserError(f"{option}: the file {quote(name)} has to be in the home directory; write it as ~/NAME")
+            raise UserError(option, f": the file {quote(name)} has to be in the home directory; write it as ~/NAME")
     return settings

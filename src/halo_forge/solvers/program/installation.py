@@ -19,6 +19,7 @@ from importlib import metadata
 from pathlib import Path
 
 from halo_forge._util.caching.cache import cache_root, file_sha256
+from halo_forge.advice import say
 from halo_forge.errors import ToolchainError, convert_errors, os_errors, quote_path
 from halo_forge.host import adding_to_image, container_host
 from halo_forge.solvers.program.definition import Program
@@ -81,10 +82,10 @@ def not_installed(program: Program, name: str) -> ToolchainError:
     if container_host() is not None:
         known = re.match(r"(npm|pipx) install (?:-g )?([^\s,]+)", program.settings.install or "")
         command = adding_to_image(f"{known[1]}:{known[2]}" if known else "npm:PACKAGE")
-        return ToolchainError(f"{program.option}: the container has no {name}; to add it, run: {command}")
+        return ToolchainError(say(program.option, f": the container has no {name}; to add it, run: {command}"))
 
     how = "" if program.settings.install is None else f" ({program.settings.install})"
-    return ToolchainError(f"{program.option}: there is no {name} on PATH; install it{how}")
+    return ToolchainError(say(program.option, f": there is no {name} on PATH; install it{how}"))
 
 
 def _first_program(program: Program) -> str | None:
@@ -133,7 +134,7 @@ def _inspect_executable(path: Path, program: Program) -> _Executable:
 
 def _interpreter(file: Path, program: Program) -> list[str]:
     """The path and the arguments of a script's interpreter; empty for any other file."""
-    with os_errors(ToolchainError, f"{program.option}: {quote_path(str(file))}"), file.open("rb") as stream:
+    with os_errors(ToolchainError, say(program.option, f": {quote_path(str(file))}")), file.open("rb") as stream:
         start = stream.read(_SHEBANG_BYTES)
     if not start.startswith(b"#!"):
         return []
@@ -145,7 +146,7 @@ def _interpreter(file: Path, program: Program) -> list[str]:
         shebang = [argument for argument in shebang[1:] if argument != "-S"]
     if not shebang or (runtime := shutil.which(shebang[0])) is None:
         missing = f"{quote_path(str(file))} is run by {shlex.join(shebang)}, which is not installed"
-        raise ToolchainError(f"{program.option}: {missing}; install it")
+        raise ToolchainError(say(program.option, f": {missing}; install it"))
     return [os.path.abspath(runtime), *shebang[1:]]
 
 
@@ -162,9 +163,9 @@ def _mounts_for(file: Path) -> tuple[Path, ...]:
 def _readable_path(name: str, program: Program) -> Path:
     path = Path(os.path.abspath(program.folder / os.path.expanduser(name)))
     if not path.exists():
-        raise ToolchainError(f"{program.option}: it is to read {quote_path(str(path))}, which does not exist")
+        raise ToolchainError(say(program.option, f": it is to read {quote_path(str(path))}, which does not exist"))
     if path.is_symlink():
-        raise ToolchainError(f"{program.option}: {quote_path(str(path))} is a link; name {path.resolve()} instead")
+        raise ToolchainError(say(program.option, f": {quote_path(str(path))} is a link; name {path.resolve()} instead"))
     return path
 
 
@@ -172,8 +173,11 @@ def _reject_exposed_secrets(mounted: Path, program: Program, secrets: Sequence[s
     for secret in (Path.home(), cache_root(), *map(Path, secrets)):
         if secret.resolve().is_relative_to(mounted.resolve()):
             raise ToolchainError(
-                f"{program.option}: the sandbox would show {quote_path(str(mounted))}, and with it "
-                f"{quote_path(str(secret))}; keep the program in a directory of its own"
+                say(
+                    program.option,
+                    f": the sandbox would show {quote_path(str(mounted))}, and with it {quote_path(str(secret))}; "
+                    "keep the program in a directory of its own",
+                )
             )
 
 

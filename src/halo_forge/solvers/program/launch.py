@@ -11,6 +11,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import JudgeError, UserError
 from halo_forge.sandbox.base import WORKDIR
 from halo_forge.sandbox.workspace import File, Workspace
@@ -66,7 +67,7 @@ class Launcher:
         except OSError as error:
             raise JudgeError(f"the agent program could not be set up: {error.strerror}") from error
         except UserError as error:
-            raise type(error)(f"{self.program.option}: {error}") from None
+            raise type(error)(say(self.program.option, ": ", error)) from None
 
     def _write_files(self, workspace: Workspace, token: str, max_tokens: int) -> None:
         settings = self.program.settings

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
+from halo_forge.advice import say
 from halo_forge.errors import JudgeError, ToolchainError, convert_errors
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities, sample_seed
 from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool, encodable
@@ -62,7 +63,7 @@ class ProgramSolver:
 
     def sampling(self, settings: SamplingSettings) -> SamplingSettings:
         has_tools = self.program.settings.shell_tool is not None
-        return replace(settings, needs_chat="--agent-program", reuses_prompts=True, offers_tools=has_tools)
+        return replace(settings, needs_chat=say("[[--agent-program]]"), reuses_prompts=True, offers_tools=has_tools)
 
     def check(self, model: Engine | Sampler, workspaces: Callable[[], LocalWorkspaces]) -> list[str]:
         engine = probe.as_engine(model)
@@ -125,7 +126,7 @@ class ProgramSolver:
     def _first_request(self, launcher: Launcher, engine: Engine, workspaces: LocalWorkspaces) -> Incoming:
         if self.program.settings.shell_tool is not None:
             probe.tool_advice(engine, has_text_format=False)
-        with convert_errors(JudgeError, to=ToolchainError, prefix=f"{self.program.option} could not be tried"):
+        with convert_errors(JudgeError, to=ToolchainError, prefix=say(self.program.option, " could not be tried")):
             return check_program(launcher, workspaces, engine.settings.limit.without_room)
 
 

@@ -52,12 +52,12 @@ class _Database(NamedTuple):
     def of(cls, text: str) -> _Database:
         """Raises `UserError`. No message shows the text, because it may have a password."""
         if (url := _URL.fullmatch(text)) is None:
-            raise UserError("--database takes postgresql, redis, or a URL such as postgresql://USER@localhost/NAME")
+            raise UserError("[[--database]] takes postgresql, redis, or a URL such as postgresql://USER@localhost/NAME")
         kind = "redis" if url["kind"] == "redis" else "postgresql"
         port = int(url["port"] or _KINDS[kind].port)
         if url["host"] not in (None, "", "localhost", "127.0.0.1") or port not in _PORTS:
             raise UserError(
-                "--database starts its server in the sandbox; name localhost, and a port from 1024 to 65535"
+                "[[--database]] starts its server in the sandbox; name localhost, and a port from 1024 to 65535"
             )
         user = url["user"] or "postgres"
         return cls(kind, port, user, url["name"] or user)
@@ -83,7 +83,7 @@ def normalised_urls(options: Iterable[str]) -> tuple[str, ...]:
     """The values of ``--database`` as whole URLs without passwords. Raises `UserError` if one is wrong."""
     databases = set(map(_Database.of, options))
     if len({(database.kind, database.port) for database in databases}) > len({database.port for database in databases}):
-        raise UserError("--database names the same port for PostgreSQL and Redis; give each its own")
+        raise UserError("[[--database]] names the same port for PostgreSQL and Redis; give each its own")
     return tuple(sorted({database.url for database in databases}))
 
 
@@ -93,8 +93,8 @@ def find_servers(urls: Sequence[str], tier: Tier) -> Servers:
         return Servers()
     if tier is not Tier.STRICT:
         raise UserError(
-            "--database needs the strict sandbox, because only that has a network apart from this machine's databases; "
-            "halo-forge doctor says how to get it"
+            "[[--database]] needs the strict sandbox, because only that has a network apart from this machine's "
+            "databases; halo-forge doctor says how to get it"
         )
     databases = list(map(_Database.of, urls))
     directories = {database.kind: _program_directory(database.kind) for database in databases}
@@ -120,10 +120,10 @@ def _program_directory(name: str) -> Path:
     if program is None:
         require_parts(kind.debian_package)
         advice = f"put it on PATH, or install it (Debian: apt install {kind.debian_package})"
-        raise UserError(f"--database {name} needs the program {kind.program}; {advice}")
+        raise UserError(f"[[--database {name}]] needs the program {kind.program}; {advice}")
     directory = Path(os.path.realpath(program)).parent
     if (Path.home() / ".local/share").resolve().is_relative_to(directory.parent):
         raise UserError(
-            f"--database {name}: {directory} is among your own files; install it into a directory of its own"
+            f"[[--database {name}]]: {directory} is among your own files; install it into a directory of its own"
         )
     return directory

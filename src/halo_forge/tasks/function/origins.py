@@ -14,6 +14,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from halo_forge._util.caching.cache import cache_path
+from halo_forge.advice import say
 from halo_forge.errors import ToolchainError, quote, quote_path
 from halo_forge.legacy.tasks import upgraded_commit_origin
 from halo_forge.store.files import atomic_write, store_errors
@@ -139,17 +140,19 @@ def environment_of(problems: Iterable[Problem]) -> str | None:
         ToolchainError: the environment is unknown or no longer exists, or the problems have different ones.
     """
     environments = set()
-    advice = "add --python ENV, an environment with pytest and the project's dependencies"
+    advice = say("add [[--python ENV]], an environment with pytest and the project's dependencies")
     for name, origin in _origins_with_python(problems):
         if origin is None or origin.python is None:
             raise ToolchainError(
-                f"problem {quote(name)} is from a repository, and was not made on this machine; {advice}"
+                say(f"problem {quote(name)} is from a repository, and was not made on this machine; ", advice)
             )
         if not Path(origin.python).exists():
-            raise ToolchainError(f"problem {quote(name)} was made with {quote_path(origin.python)}, now gone; {advice}")
+            raise ToolchainError(
+                say(f"problem {quote(name)} was made with {quote_path(origin.python)}, now gone; ", advice)
+            )
         environments.add(origin.python)
     if len(environments) > 1:
-        raise ToolchainError(f"the problems were made with different environments; {advice}")
+        raise ToolchainError(say("the problems were made with different environments; ", advice))
     return environments.pop() if environments else None
 
 

@@ -7,6 +7,7 @@ from collections import defaultdict
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import Refusal
 from halo_forge.errors import JudgeError, NeedsOneProcess, ToolchainError, convert_errors
 from halo_forge.sandbox.workspace import Workspace
@@ -55,7 +56,9 @@ class FunctionTask:
                 test_run = run_tests(checkout, problem, project_and_function(problem)[1].original)
                 self._original_verdicts[problem.hash] = test_run.verdict()
         if not (verdict := self._original_verdicts[problem.hash]).passed:
-            raise JudgeError(shorten(f"the original function fails its tests here; check --python\n{verdict.detail}"))
+            raise JudgeError(
+                shorten(say(f"the original function fails its tests here; check [[--python]]\n{verdict.detail}"))
+            )
 
     def open(self, problem: Problem, path: str) -> Workspace:
         project, _ = project_and_function(problem)

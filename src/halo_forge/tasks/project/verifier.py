@@ -18,6 +18,7 @@ from pathlib import Path, PurePosixPath
 
 from halo_forge._util.caching.cache import cache_path, cached_directory
 from halo_forge._util.speedups import speedups_enabled
+from halo_forge.advice import say
 from halo_forge.answers.edits import edited_files, recaps
 from halo_forge.answers.extract import Refusal
 from halo_forge.errors import JudgeError, convert_errors, quote
@@ -276,8 +277,8 @@ class ProjectVerifier:
         elif tests and all(test.status is Status.SKIPPED for test in tests):
             cause = "every test is reported as skipped"
         elif (advice := self._reference_failure_advice(problem, cause)) is not None:
-            cause += f"; {advice}"
-        return shorten(f"the project's own reference fails here: {cause}\n{verdict.detail or run.output}")
+            cause += say("; ", advice)
+        return shorten(say("the project's own reference fails here: ", cause, f"\n{verdict.detail or run.output}"))
 
     def _tests_for_answers(self, project: Project, reference: TestRun) -> Sequence[TestResult]:
         return own_tests.without_reference_tests(project, reference.tests)
@@ -287,7 +288,7 @@ class ProjectVerifier:
 
     def _reference_failure_advice(self, problem: Problem, cause: str) -> str | None:
         if cause.endswith(" is missing") and problem.language is Language.PYTHON and self._context.python is None:
-            return "name an environment that has it with --python"
+            return say("name an environment that has it with [[--python]]")
         return None
 
     def _untouched_baseline(self, problem: Problem) -> _Baseline:

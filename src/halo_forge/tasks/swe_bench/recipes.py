@@ -15,6 +15,7 @@ from typing import Any
 import yaml
 
 from halo_forge._util.readers.files import Source, read_records
+from halo_forge.advice import say
 from halo_forge.errors import first_line, quote
 from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.dependencies.store import DependencyError
@@ -35,7 +36,7 @@ _INSTALL = re.compile(r"^(?:python3? -m )?pip3? install (?:.* )?[\"']?\.(?:\[.*\
 # These packages have the same versions for each implementation of BLAS, which only their build string names.
 _BLAS_PIN = re.compile(r"(?:lib)?blas==?[^=]+=(?:\S*_)?(?P<blas>openblas|mkl|blis|netlib)")
 USUAL_BLAS = "openblas"  # conda-forge's default, and the only one in SWE-bench's files
-_PYTHON_HINT = "judge it in an environment of yours with --python ENV"
+_PYTHON_HINT = say("judge it in an environment of yours with [[--python ENV]]")
 
 Pin = tuple[str, str]
 """The name of a package, and its version."""
@@ -101,9 +102,9 @@ def recipe_of(instance: Instance, *, has_environment: bool) -> Recipe:
     may_have_spec = has_environment or instance.repository in SWE_BENCH_REPOSITORIES
     spec = _specs().get(instance.repository, {}).get(instance.version) if may_have_spec else None
     if spec is None:
-        advice = _PYTHON_HINT if instance.script else f"add an 'eval_script' to its record, and {_PYTHON_HINT}"
+        advice = _PYTHON_HINT if instance.script else say("add an 'eval_script' to its record, and ", _PYTHON_HINT)
         project_version = f"{instance.repository} {instance.version}".strip()
-        raise DependencyError(f"SWE-bench's files do not say how to install {project_version}; {advice}")
+        raise DependencyError(f"SWE-bench's files do not say how to install {project_version}; ", advice)
     recipe = Recipe(test_command=spec["test_cmd"], before_tests=tuple(spec.get("eval_commands", ())))
     if has_environment:
         return recipe
@@ -164,7 +165,7 @@ def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:
         return _verified_versions().get(f"{folder}-{other}") != instance.version, abs(other - number)
 
     if not numbers:
-        raise DependencyError(f"SWE-bench's files have no pinned packages for {instance.name}; {_PYTHON_HINT}")
+        raise DependencyError(f"SWE-bench's files have no pinned packages for {instance.name}; ", _PYTHON_HINT)
     nearest = sorted(numbers, key=distance)
     locks = (_locked_pins(instance.repository, other) for other in nearest)
     with_same_python = (pins for pins in locks if pins.python.startswith(f"{spec['python']}."))

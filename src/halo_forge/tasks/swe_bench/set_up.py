@@ -15,6 +15,7 @@ from statistics import fmean
 
 from halo_forge._util.caching.cache import free_bytes
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say
 from halo_forge.errors import Cancelled, UserError, pluralise
 from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.dependencies.store import DependencyError
@@ -75,7 +76,7 @@ def prepare_instances(
             _announce(usable_instances, verifier, listener)
             faults |= _build_first_environment(usable_instances, verifier, listener)
         except Cancelled:
-            listener(Note("stopped: finished clones and downloads are kept; run the same command to resume"))
+            listener(Note("stopped: finished clones and downloads are kept; [[run the same command]] to resume"))
             raise
     return SetUp(faults, {env.name: env.version for env in environments.values() if env is not None})
 
@@ -99,7 +100,7 @@ def _announce(instances: Sequence[Instance], verifier: InstanceVerifier, listene
     total = sum((step.cost for step in steps), Cost())
     if len(steps) > 1 or total.cpu_s >= _MIN_ANNOUNCED_CPU_S:
         cost = f"about {format_bytes(total.size_bytes)} in {cache.root()}, and {_duration(total.cpu_s)} of CPU time"
-        listener(Note(f"setting up, once: {'; '.join(step.what for step in steps)}. That takes {cost}"))
+        listener(Note(say("setting up, once: ", "; ".join(step.what for step in steps), f". That takes {cost}")))
 
 
 def _build_first_environment(
@@ -155,9 +156,9 @@ def _remaining_steps(instances: Sequence[Instance], verifier: InstanceVerifier) 
         needed, free = sum(step.cost.size_bytes for step in steps), free_bytes(cache.root())
         if needed > free:
             raise UserError(
-                f"setting up {pluralise(len(instances), 'instance')} needs about {needed / 1e9:.1f} GB, "
-                f"and {cache.root()} has room for {free / 1e9:.1f} GB; "
-                "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with --limit"
+                f"setting up {pluralise(len(instances), 'instance')} needs about {needed / 1e9:.1f} GB, and "
+                f"{cache.root()} has room for {free / 1e9:.1f} GB; "
+                "make room (halo-forge cache), set XDG_CACHE_HOME, or choose fewer with [[--limit]]"
             )
     return steps
 

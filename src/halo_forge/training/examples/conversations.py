@@ -19,6 +19,7 @@ from enum import Enum
 from functools import cached_property
 from itertools import chain, pairwise
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import strip_reasoning
 from halo_forge.errors import ModelError, pluralise
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
@@ -132,8 +133,8 @@ class _Encoder:
         if not answers:
             return []
         if tools and not shows_tools(self._tokenizer, tools, self._messages[: answers[0]], self._conversation.name):
-            advice = "train a model whose template handles tools, or record episodes with --agent-format text"
-            raise Unlearnable(f"the model's chat template ignores tools; {advice}")
+            advice = say("train a model whose template handles tools, or record episodes with [[--agent-format text]]")
+            raise Unlearnable("the model's chat template ignores tools; ", advice)
 
         has_results = any(message["role"] == "tool" for message in self._messages)
         if self._tokenizer.has_template and (tools or has_results):
@@ -205,7 +206,9 @@ class _Encoder:
             return self._split_end(answer, message)
         if answer is None:
             what = f"the model's chat template writes 'messages[{position}]'"
-            raise Unlearnable(f"{what} so that it cannot follow its prompt; record episodes with --agent-format text")
+            raise Unlearnable(
+                f"{what} so that it cannot follow its prompt; record episodes with [[--agent-format text]]"
+            )
         answer, end = self._split_end(answer, message)
         after_thinking = text[thinking.read(text).answer_start or 0 :].lstrip()  # a template may reformat the thinking
         self.remarks[Remark.TEXT] += after_thinking not in answer

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from halo_forge.advice import say
 from halo_forge.errors import UserError, pluralise
 from halo_forge.tasks.project.exit_status import can_prove_end
 from halo_forge.types import Problem
@@ -20,15 +21,15 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
     """
     kept = tuple(problem for problem in problems if can_prove_end(problem) and not _is_needlessly_in_process(problem))
     why = "the tests run in the answer's process, where a model can learn to forge a pass"
-    advice = "--allow-in-process takes them"
+    advice = say("[[--allow-in-process]] takes them")
     if not kept:
-        raise UserError(f"no problem is left to {use}: {why}; {advice}")
+        raise UserError(f"no problem is left to {use}: {why}; ", advice)
     if removed_count := len(problems) - len(kept):
-        listener(Note(f"note: {removed_count} of {len(problems)} problems are not {used}: {why}; {advice}"))
+        listener(Note(say(f"note: {removed_count} of {len(problems)} problems are not {used}: {why}; ", advice)))
     if in_process := sum(problem.shares_process or acts_on_process(problem) for problem in kept):
-        hint = "--allow-in-process hides this warning"
+        hint = say("[[--allow-in-process]] hides this warning")
         what = f"{in_process} of {pluralise(len(kept), 'problem is', 'problems are')}"
-        listener(Note.warning(f"{what} {used} although {why}; {hint}"))
+        listener(Note.warning(say(f"{what} {used} although {why}; ", hint)))
     return kept
 
 
@@ -37,8 +38,8 @@ def warn_of_passes_in_process(problems: Sequence[Problem], listener: Listener) -
     others = (problem for problem in problems if not acts_on_process(problem))  # `without_forgeable` warns of those
     if count := sum(problem.in_process is None and runs_in_process(problem) for problem in others):
         why = "need the answer's process, where a pass can be forged"
-        hint = "--allow-in-process hides this"
-        listener(Note.warning(f"the tests of {count} of {pluralise(len(problems), 'problem')} {why}; {hint}"))
+        hint = say("[[--allow-in-process]] hides this")
+        listener(Note.warning(say(f"the tests of {count} of {pluralise(len(problems), 'problem')} {why}; ", hint)))
 
 
 def _is_needlessly_in_process(problem: Problem) -> bool:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from halo_forge.advice import say
 from halo_forge.errors import pluralise
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.training.examples.conversations import Encoded, Remark, without_empty_thinking
@@ -23,9 +24,11 @@ def teacher_notes(student: PromptTokenizer, teacher: Teacher) -> Iterator[str]:
         return
     dropped = "if the teacher thinks, its thinking is not learned"
     if student.prompt_choice.thinking is False:
-        yield f"{dropped}, because the student's is switched off; --thinking on keeps it"
+        yield say(f"{dropped}, because the student's is switched off; [[--thinking on]] keeps it")
     else:
-        yield f"{dropped}, because the student does not think; --teacher-option thinking=off saves those tokens"
+        yield say(
+            f"{dropped}, because the student does not think; [[--teacher-option thinking=off]] saves those tokens"
+        )
 
 
 def data_notes(tokenizer: PromptTokenizer, data: Encoded) -> Iterator[str]:
@@ -36,6 +39,6 @@ def data_notes(tokenizer: PromptTokenizer, data: Encoded) -> Iterator[str]:
     with_thinking = sum(thinking.thinks(without_empty_thinking(start)) for start in starts)
     if is_on and (without := len(data.examples) - with_thinking):
         what = f"{pluralise(without, 'example has', 'examples have')} no thinking, so the model learns to skip it"
-        yield as_warning(f"{what}; --thinking off trains only its answers without thinking")
+        yield as_warning(say(f"{what}; [[--thinking off]] trains only its answers without thinking"))
     elif not is_on and (with_thinking or data.remarks[Remark.THINKING]):
-        yield as_warning("the answers have thinking, and the model's is switched off; add --thinking on")
+        yield as_warning(say("the answers have thinking, and the model's is switched off; add [[--thinking on]]"))

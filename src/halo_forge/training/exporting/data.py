@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from halo_forge._util.readers.files import is_of_a_run
+from halo_forge.advice import say
 from halo_forge.errors import UserError, option_of, pluralise, quote_path, stop_if_cancelled
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
@@ -76,12 +77,14 @@ def _rows_of_results(
         warn_of_passes_in_process(problems, listener)
     if untested := sum(problem.test_style is TestStyle.COMPILE and problem.fault is None for problem in problems):
         what = f"{untested} of {pluralise(len(problems), 'problem has', 'problems have')} no tests"
-        listener(Note.warning(f"{what}, so any answer that compiles passes"))
+        listener(Note.warning(say(what, ", so any answer that compiles passes")))
     for result in (source.result for source in sources):
         has_repairs = any(later.passed for later in result.later_tries.values())
         if result.feedback is Feedback.FULL and has_repairs and spec.format != "pairs":
-            what = f"{quote_path(result.path)} was made with --feedback full, so its repairs may copy the hidden tests"
-            listener(Note.warning(f"{what}, which a model would learn; run it again with --feedback errors"))
+            what = say(
+                f"{quote_path(result.path)} was made with [[--feedback full]], so its repairs may copy the hidden tests"
+            )
+            listener(Note.warning(say(what, ", which a model would learn; run it again with [[--feedback errors]]")))
     with open_index(folder / "samples.sqlite", spec, dropped) as index:
         for source in sources:
             index.add(source, allowed_hashes, cancel)
@@ -90,11 +93,13 @@ def _rows_of_results(
             index.select(problem)
         if index.without_finish_reason:
             what = "the results do not say whether the answer was cut off; they count as complete"
-            listener(Note(f"note: for {pluralise(index.without_finish_reason, 'sample')}, {what}"))
+            listener(Note(say(f"note: for {pluralise(index.without_finish_reason, 'sample')}, ", what)))
         if index.without_requests:
             what = f"the requests of {pluralise(index.without_requests, 'episode')} of an agent program were not stored"
-            why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
-            listener(Note.warning(f"{what}, so {why}"))
+            why = say(
+                "the conversation may be incomplete, and differ from what the model saw; run it again with [[--fresh]]"
+            )
+            listener(Note.warning(say(what, ", so ", why)))
         for problem in problems:
             answers = index.selected(problem)
             if spec.format == "sft":
@@ -108,14 +113,16 @@ def _rows_of_results(
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
     if is_of_a_run(name) or starts_like_result(Path(name)):
-        raise UserError(f"{name} is a result; give its problem set, or its result file with --format sft, pairs or kto")
+        raise UserError(
+            f"{name} is a result; give its problem set, or its result file with [[--format sft]], pairs or kto"
+        )
     for option in map(option_of, sorted(spec.model_fields_set & {"seed", "per_problem"})):
-        listener(Note(f"note: {option} has no effect, because --format {spec.format} exports no answers"))
+        listener(Note(say("note: ", option, f" has no effect, because [[--format {spec.format}]] exports no answers")))
     problem_set = load_problems(
         name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only, key=spec.key
     )
     for note in problem_set.notes:
-        listener(Note(f"note: {note}"))
+        listener(Note(say("note: ", note)))
     problem_set = exportable_problems(name, problem_set, None, spec, listener)
 
     exported = []
@@ -127,10 +134,10 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
             continue
         # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
         if problem.in_process and not spec.allow_in_process:
-            dropped["its tests run in the answer's process (--allow-in-process)"] += 1
+            dropped[say("its tests run in the answer's process ([[--allow-in-process]])")] += 1
             continue
         if not spec.allow_in_process and not can_prove_end(problem):
-            dropped[f"{UNPROVEN_END} (--allow-in-process)"] += 1
+            dropped[say(f"{UNPROVEN_END} ([[--allow-in-process]])")] += 1
             continue
         exported.append(problem)
         yield (rows.grpo(problem, truth) if spec.format == "grpo" else rows.verl(problem, truth, problem_set.name))

@@ -183,7 +183,7 @@ def open_index(path: Path, spec: ExportSpec, dropped: Counter[str]) -> Iterator[
             database.executescript(_SCHEMA)
             yield SampleIndex(database, spec, dropped)
     except sqlite3.OperationalError as error:
-        raise StoreError(f"cannot write {path}: {error}; make room, or choose another --output") from error
+        raise StoreError(f"cannot write {path}: {error}; make room, or choose another [[--output]]") from error
 
 
 def _why_unusable(problem: Problem, judged: JudgedSample, attempt: int, export_format: str) -> str | None:

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from halo_forge._util.readers.files import stem
 from halo_forge._util.readers.loader_names import is_loader, without_function
+from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, ResultFileError, UserError, convert_errors, pluralise, quote, quote_path
 from halo_forge.host import local_path
 from halo_forge.problems import ProblemSet, load_problems
@@ -68,7 +69,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     """The results of `spec`, each with its problems. Raises `UserError` if one lacks its samples or its problems."""
     for source in map(str, spec.sources):
         if _is_problem_set(source):
-            raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
+            raise UserError(f"{source} is a problem set; give a result of it, or add [[--format grpo]] or verl")
     loaded, notes = load_results([str(source) for source in spec.sources])
     results = [_with_later_verdicts(with_stored_ids(result)) for result in loaded]
     for note in notes:
@@ -78,7 +79,9 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
         index = IdIndex(chosen, by_position={})
         chosen = {match for name in only for match in index.matches(name)}
         if ambiguous_id := next((name for name in only if len(index.matches(name)) > 1), None):
-            raise UserError(f"--only {spec.only}: {quote(ambiguous_id)} matches several problems; write the whole id")
+            raise UserError(
+                f"[[--only {spec.only}]]: {quote(ambiguous_id)} matches several problems; write the whole id"
+            )
 
     selected = None if only is None else IdIndex({*only, *chosen}, by_position={})  # also problems without a verdict
     sources = []
@@ -94,11 +97,11 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
             read = partial(load_once, selection=Selection(needed=needed, keys=keys))
             sources.append(ResultSource(result, _problems_of(result, ids, read, spec, listener), selected))
     if not sources:
-        what = "a judged sample" if only is None else f"a judged problem of --only {spec.only}"
-        raise UserError(f"found no result with {what}, so there is nothing to export")
+        what = "a judged sample" if only is None else say(f"a judged problem of [[--only {spec.only}]]")
+        raise UserError("found no result with ", what, ", so there is nothing to export")
     if unknown := [name for name in only or () if not index.matches(name)]:
         count = pluralise(len(unknown), "id")
-        listener(Note(f"note: no result has a judged sample for {count} of --only, such as {quote(unknown[0])}"))
+        listener(Note(f"note: no result has a judged sample for {count} of [[--only]], such as {quote(unknown[0])}"))
     return sources
 
 
@@ -147,7 +150,9 @@ def _check_exportable(result: Result) -> None:
     if result.run_record.sampling.fim_template is not None:
         raise UserError(f"data export is not for fill-in-the-middle, which {path} has measured; leave it out")
     if result.run_record.protocol:
-        raise UserError(f"{path} was made with --protocol, and a model would learn that harness's prompt; leave it out")
+        raise UserError(
+            f"{path} was made with [[--protocol]], and a model would learn that harness's prompt; leave it out"
+        )
 
 
 def _problems_of(result: Result, ids: list[str], read: _Read, spec: ExportSpec, listener: Listener) -> ProblemSet:
@@ -166,8 +171,8 @@ def _problems_of(result: Result, ids: list[str], read: _Read, spec: ExportSpec, 
                 failure = failure or error
         else:
             return exportable_problems(prompts, problem_set, Path(result.path), spec, listener)
-    advice = "give the --prompts that it was measured on, as a path or a name"
-    raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; {advice}")
+    advice = say("give the [[--prompts]] that it was measured on, as a path or a name")
+    raise failure or UserError(f"found no set {name} with the problems of {quote_path(result.path)}; ", advice)
 
 
 def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) -> ProblemSet:
@@ -180,7 +185,7 @@ def _load_matching(result: Result, prompts: str, ids: list[str], read: _Read) ->
         if problem.id not in counts or counts[problem.id].hash not in (problem.hash, *problem.other_hashes):
             # The same file may have been read differently when the result was stored.
             what = f"{path} and {prompts} have different problems under the id {quote(problem.id)}"
-            raise UserError(f"{what}; give the --prompts that it was measured on, or repeat its run with these")
+            raise UserError(f"{what}; give the [[--prompts]] that it was measured on, or repeat its run with these")
     return problem_set
 
 
@@ -222,7 +227,7 @@ def exportable_problems(
         what = f"{owner} has {pluralise(count, 'test problem')}"
         why = "a model that is trained on them can no longer be measured with them"
         if not spec.allow_test_problems:
-            raise UserError(f"{what}, and {why}; export a training set, or add --allow-test-problems")
+            raise UserError(f"{what}, and {why}; export a training set, or add [[--allow-test-problems]]")
         listener(Note.warning(f"{what}; {why}"))
 
     if spec.allow_test_problems:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.image_parts import require_parts
+from halo_forge.advice import say
 from halo_forge.errors import UserError, pip_install, quote_path
 from halo_forge.models.packages import not_installed
 from halo_forge.runs.session.outputs import check_writable
@@ -30,15 +31,15 @@ _Shape = tuple[str, frozenset[str]]  # a column that holds lists, and the keys o
 
 def check_output(output: Path, *, overwrite: bool, inputs: Iterable[str | Path | None]) -> None:
     """Raise `UserError` if the file cannot be written, or would replace something that the user may need."""
-    option_text = f"--output {quote_path(str(output))}"
+    option_text = say(f"[[--output {quote_path(str(output))}]]")
     RunFiles.of(output)  # refuses the names of a run's own files
     check_writable(output.parent, option_text, output.name)
     declare(reads=inputs, writes=[data_output(output)])
     if os.path.exists(real_path := os.path.realpath(output)) and os.path.getsize(real_path) and not overwrite:
-        raise UserError(f"{option_text} exists; choose another --output, or add --overwrite")
+        raise UserError(option_text, " exists; choose another [[--output]], or add [[--overwrite]]")
     if output.name.endswith(PARQUET) and not_installed(["pyarrow"]):
         require_parts("parquet")
-        raise UserError(f"{option_text} needs pyarrow; run: {pip_install('halo-forge[parquet]')}")
+        raise UserError(option_text, f" needs pyarrow; run: {pip_install('halo-forge[parquet]')}")
 
 
 def data_output(path: Path) -> Output:

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say
 from halo_forge.errors import pip_install, pluralise
 from halo_forge.models.gguf_export.dequantize import unpacked_path
 from halo_forge.models.hardware.cards import GpuChoice, idle_note
@@ -104,7 +105,7 @@ def estimate(work: Work, shape: ModelDescription, machine: Machine, trial: Train
     saving = f", and {format_bytes(least)} would do with gradient checkpointing" if least < 0.9 * expected else ""
 
     disk = work.disk.total(work.disk.keep)
-    option = " with --keep-merged chosen" if work.disk.keep is KeepMerged.CHOSEN else ""
+    option = say(" with [[--keep-merged chosen]]") if work.disk.keep is KeepMerged.CHOSEN else ""
     if memory.merges_in_files:
         option += f", and {format_bytes(shape.unpacked_bytes)} more while one is merged"
     main_memory = f"in addition to GPU memory; this machine has {format_bytes(machine.main_memory)} free"
@@ -115,7 +116,7 @@ def estimate(work: Work, shape: ModelDescription, machine: Machine, trial: Train
         trained_tokens=work.trained,
         seconds=_duration(work, plan, trial),
         memory_bytes=Expected(expected, expected, examples + saving),
-        disk_bytes=Expected(disk, disk, f"for {pluralise(work.disk.trainings, 'trained model')}{option}"),
+        disk_bytes=Expected(disk, disk, say(f"for {pluralise(work.disk.trainings, 'trained model')}", option)),
         warnings=(*plan.obstacles, *plan.warnings, *_kernel_warnings(shape, device), *_idle_cards(work, plan, machine)),
         main_memory_bytes=Expected(plan.main_memory, plan.main_memory, main_memory) if machine.cards else None,
         gpus=_use_of_gpus(plan, machine) if machine.cards else None,
@@ -130,8 +131,12 @@ def first_estimate(work: Work, shape: ModelDescription, machine: Machine) -> Not
 
 
 def _use_of_gpus(plan: MachinePlan, machine: Machine) -> str:
-    training = f"training on {plan.ranks} of {len(machine.cards)}, with --batch-size {plan.batch}"
-    return training if plan.layout is None else f"{training}; sampling in {plan.layout.options['dtype']}, {plan.layout}"
+    training = say(f"training on {plan.ranks} of {len(machine.cards)}, with [[--batch-size {plan.batch}]]")
+    return (
+        training
+        if plan.layout is None
+        else say(training, f"; sampling in {plan.layout.options['dtype']}, {plan.layout}")
+    )
 
 
 def _idle_cards(work: Work, plan: MachinePlan, machine: Machine) -> Iterator[str]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say, say_all
 from halo_forge.models.hardware.layout import (
     PROCESS_BYTES,
     EngineChoice,
@@ -26,7 +27,7 @@ from halo_forge.training.machine.memory import Device, TrainingMemory, check_tra
 from halo_forge.training.micro_batches import MICRO_BATCH_TOKENS
 
 _SHORT_EXAMPLE = 100  # tokens; `TrainingMemory.longest_example` counts in hundreds
-_WITHOUT_SAMPLING = "--load-in-4bit does not change that, so sample it with a server, and use sft train"
+_WITHOUT_SAMPLING = say("[[--load-in-4bit]] does not change that, so sample it with a server, and use sft train")
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,16 +86,16 @@ def plan_machine(
             warnings.append(shortage)
     elif choices.engine is not None and trained.stored_bytes > machine.main_memory:
         what = f"the model's {format_bytes(trained.stored_bytes)} will not fit into this machine for sampling"
-        obstacles.append(f"{what}: it has {format_bytes(machine.main_memory)} free; {_WITHOUT_SAMPLING}")
+        obstacles.append(say(f"{what}: it has {format_bytes(machine.main_memory)} free; ", _WITHOUT_SAMPLING))
 
     if (longest := memory.longest_example()) < min(length, shape.context):
-        advice = ", or else ".join(_remedies(memory, machine, ranks, length)) or "train a smaller model"
+        advice = say_all(", or else ", _remedies(memory, machine, ranks, length)) or "train a smaller model"
         if longest:
             why = ", because transformers has no fused attention for this model" if shape.has_eager_attention else ""
             what = f"examples of more than about {longest:,} tokens will not fit{why}, and have to be left out"
-            warnings.append(f"{what}; {advice}")
+            warnings.append(say(f"{what}; ", advice))
         else:
-            obstacles.append(f"{_training_shortage(memory)}; {advice}")
+            obstacles.append(say(f"{_training_shortage(memory)}; ", advice))
 
     main_memory = (
         max(memory.main_memory(ranks), PROCESS_BYTES * (layout.cards if layout else 0)) if machine.cards else 0
@@ -150,7 +151,9 @@ def _remedies(memory: TrainingMemory, machine: Machine, ranks: int, length: int)
         if settings.load_in_4bit and memory.shape.why_not_4_bits is not None:
             return []
         longest = _memory_on(count, memory.shape, machine, settings, length).longest_example()
-        return [f"with {option}, about {longest:,} tokens fit"] if longest > memory.longest_example() else []
+        return [say("with ", option, f", about {longest:,} tokens fit")] if longest > memory.longest_example() else []
 
-    alone = effect(f"--train-gpus {cards}", cards, memory.settings) + effect("--load-in-4bit", ranks, in_4_bits)
-    return alone or effect(f"--train-gpus {cards} --load-in-4bit", cards, in_4_bits)
+    alone = effect(say(f"[[--train-gpus {cards}]]"), cards, memory.settings) + effect(
+        "--load-in-4bit", ranks, in_4_bits
+    )
+    return alone or effect(say(f"[[--train-gpus {cards}]] [[--load-in-4bit]]"), cards, in_4_bits)

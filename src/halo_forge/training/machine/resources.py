@@ -7,6 +7,7 @@ from pathlib import Path
 
 from halo_forge._util.caching.cache import free_bytes
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say
 from halo_forge.errors import UserError, pluralise
 from halo_forge.models.weights.directories import resolve
 from halo_forge.training.enums import KeepMerged
@@ -44,12 +45,12 @@ class DiskNeeds:
         free, needed = free_bytes(root), self.total(self.keep)
         if free >= needed or not self.trainings:
             return
-        advice = "make room, or choose another --output"
+        advice = say("make room, or choose another [[--output]]")
         if free >= self.total(KeepMerged.CHOSEN):  # never for a single training, such as that of SFT
-            advice = f"add --keep-merged chosen, {advice}"
+            advice = say("add [[--keep-merged chosen]], ", advice)
         models = pluralise(self.trainings, "trained model")
         raise UserError(
-            f"{root} has room for {format_bytes(free)}, and {models} will need {format_bytes(needed)}; {advice}"
+            f"{root} has room for {format_bytes(free)}, and {models} will need {format_bytes(needed)}; ", advice
         )
 
 

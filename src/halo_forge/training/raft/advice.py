@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
+from halo_forge.advice import say
 from halo_forge.errors import pluralise
 from halo_forge.results.raft_run import Dropped, shown_reasons
 from halo_forge.training.enums import Keep, References
@@ -41,34 +42,36 @@ def why_nothing_was_kept(
     reasons = ", ".join(f"{count} {reason}" for reason, count in dropped.items())
     message = f"no sample was kept ({reasons}), so there is nothing to learn from"
     if cause := mostly_cut(candidates):
-        message += f": {cause}; {higher_limit_advice(plan)}"
+        message += say(f": {cause}; ", higher_limit_advice(plan))
     looser_rules = {  # those that keep only correct samples come first
-        "--solved-above 1": replace(plan.rules, solved_above=1.0),
-        "--references unsolved": replace(plan.rules, references=References.UNSOLVED),
-        "--references all": replace(plan.rules, references=References.ALL),
-        "--keep best": replace(plan.rules, keep=Keep.BEST),
+        say("[[--solved-above 1]]"): replace(plan.rules, solved_above=1.0),
+        say("[[--references unsolved]]"): replace(plan.rules, references=References.UNSOLVED),
+        say("[[--references all]]"): replace(plan.rules, references=References.ALL),
+        say("[[--keep best]]"): replace(plan.rules, keep=Keep.BEST),
     }
     for options, rules in looser_rules.items():
         if kept_count := len(select_with(rules).kept):
             remedy = plan.training.remedy(kept_count)
-            all_options = options if remedy is None else f"{options} {remedy}"
+            all_options = options if remedy is None else say(options, " ", remedy)
             if not (cause and remedy):  # a smaller batch is no remedy for cut answers
-                return f"{message}; {'or ' if cause else ''}resume the run (without --fresh) with {all_options}"
+                return say(
+                    message, f"; {'or ' if cause else ''}resume the run (without [[--fresh]]) with ", all_options
+                )
 
     if cause:
         return message
     if any(candidate.verdict.passed and _reached_limit(candidate.sample) for candidate in candidates):
-        return f"{message}; {higher_limit_advice(plan)}"
+        return say(message, "; ", higher_limit_advice(plan))
     if Dropped.NOT_GOOD_ENOUGH in dropped:
-        teacher = "a --teacher" if plan.teacher is None else "another --teacher"
+        teacher = say("a [[--teacher]]") if plan.teacher is None else say("another [[--teacher]]")
         sampling = plan.drawn if plan.teacher is None else plan.teacher.settings
-        temperature = "--train-temperature" if plan.teacher is None else "--teacher-option temperature"
+        temperature = "--train-temperature" if plan.teacher is None else say("[[--teacher-option]] temperature")
         own_temperatures = {problem.sampling.temperature for problem in problems}  # they override the option
         is_greedy = sampling.temperature == 0 and None in own_temperatures
-        more_answers = f"a {temperature} above 0" if is_greedy else "more --train-samples"
+        more_answers = say("a ", temperature, " above 0") if is_greedy else say("more [[--train-samples]]")
         if own_temperatures == {0}:
             more_answers = "a temperature above 0 in the problems"
-        return f"{message}; start over (--fresh) with easier problems, {teacher}, or {more_answers}"
+        return say(message, "; start over ([[--fresh]]) with easier problems, ", teacher, ", or ", more_answers)
     return message
 
 
@@ -79,10 +82,10 @@ def mostly_cut(candidates: Sequence[TrainingCandidate]) -> str | None:
 
 
 def higher_limit_advice(plan: Plan) -> str:
-    tokens = "--max-tokens" if plan.teacher is None else "--teacher-option max-tokens"
-    limit = f"--max-steps or {tokens}" if plan.settings.is_agent else tokens
-    advice = f"start over (--fresh) with a higher {limit} (or max_tokens, if a problem has its own)"
-    return f"if the model's context has room, {advice}"
+    tokens = "--max-tokens" if plan.teacher is None else say("[[--teacher-option]] max-tokens")
+    limit = say("[[--max-steps]] or ", tokens) if plan.settings.is_agent else tokens
+    advice = say("start over ([[--fresh]]) with a higher ", limit, " (or max_tokens, if a problem has its own)")
+    return say("if the model's context has room, ", advice)
 
 
 def _reached_limit(sample: Sample) -> bool:

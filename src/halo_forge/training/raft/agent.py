@@ -12,7 +12,7 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
-from halo_forge.advice import Wording
+from halo_forge.advice import Wording, say
 from halo_forge.errors import JudgeError, ModelError, ToolchainError, UserError, convert_errors
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
 from halo_forge.models.gguf_export.tools import LlamaCppTools
@@ -72,8 +72,12 @@ def student_sampling(plan: Plan) -> SamplingSettings:
 
 def _advice_without_tools(plan: Plan) -> str:
     if plan.settings.agent_program is not None:
-        return "give an --agent-program that calls no tools"
-    return "give an --agent-config for the format text" if plan.settings.agent_config else "add --agent-format text"
+        return say("give an [[--agent-program]] that calls no tools")
+    return (
+        say("give an [[--agent-config]] for the format text")
+        if plan.settings.agent_config
+        else say("add [[--agent-format text]]")
+    )
 
 
 def check_engines(plan: Plan) -> None:
@@ -81,34 +85,34 @@ def check_engines(plan: Plan) -> None:
     settings, teacher, alternative = plan.settings, plan.teacher, _advice_without_tools(plan)
     teachers_engine = None if teacher is None else find_model(teacher.model, teacher.settings.engine).engine
     if settings.is_agent and teachers_engine == "scripted":
-        raise ModelError("--teacher: a scripted model can't be an agent; give a model or a server")
+        raise ModelError("[[--teacher]]: a scripted model can't be an agent; give a model or a server")
     if not student_sampling(plan).offers_tools:
         usable = [name for name in engine_names() if name in EXTRAS or name not in ENGINES]  # also plug-ins
         if settings.engine not in (AUTO, *usable):
             why = f"a model in training needs {' or '.join(usable)}"
-            raise UserError(f"--engine {settings.engine}: {why}; leave it out")
+            raise UserError(f"[[--engine {settings.engine}]]: {why}; leave it out")
         return
     if settings.engine not in (AUTO, *GGUF_ENGINES):
         why = "llama.cpp runs a model that calls tools"
-        raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {alternative}")
+        raise UserError(f"[[--engine {settings.engine}]]: {why}; leave it out, or ", alternative)
     if LlamaOptions.parse(settings.engine_option).chat_template is not None:
         why = "the model is trained with its own template"
-        raise UserError(f"--engine-option chat_template: {why}; save it {OWN_TEMPLATE}")
+        raise UserError(f"[[--engine-option chat_template]]: {why}; save it {OWN_TEMPLATE}")
     if teachers_engine in EXTRAS:  # the engines that load Hugging Face checkpoints
-        advice = f"give a GGUF file or a server, or {alternative}"
-        raise ModelError(f"--teacher: engine {teachers_engine} has no tool calls; {advice}")
+        advice = say("give a GGUF file or a server, or ", alternative)
+        raise ModelError(f"[[--teacher]]: engine {teachers_engine} has no tool calls; ", advice)
 
 
 def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:
     """Raise `ModelError` if the model cannot be sampled or trained with tool calls."""
     if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}], "a prompt with tools"):
-        raise ModelError(f"the model's chat template ignores tools; {_advice_without_tools(plan)}")
+        raise ModelError("the model's chat template ignores tools; ", _advice_without_tools(plan))
     from halo_forge.models.gguf_export.write import why_unsupported
     from halo_forge.models.transformers.describe import read_config
 
     if (reason := why_unsupported(read_config(resolve(plan.base)))) is not None:
         what = f"llama.cpp runs a model that calls tools, and {plan.base} cannot be written as GGUF here"
-        raise ModelError(f"{what}: {reason}; {_advice_without_tools(plan)}")
+        raise ModelError(f"{what}: {reason}; ", _advice_without_tools(plan))
 
 
 @contextlib.contextmanager

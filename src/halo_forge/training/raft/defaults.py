@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby
 from typing import Any, NamedTuple, cast
 
-from halo_forge.errors import option_of
+from halo_forge.advice import say, say_all
 from halo_forge.runs.estimates.precision import half_width
 from halo_forge.training.enums import References
 from halo_forge.training.held_out import TRAINING_SETS
@@ -76,8 +76,8 @@ def applied[Spec: RaftSpec | FullSpec](spec: Spec, defaults: Defaults) -> Spec:
 def notes(spec: RaftSettings, defaults: Defaults) -> Iterator[str]:
     """Lines for the plan."""
     for why, group in groupby(_not_given(spec, defaults).items(), lambda item: item[1].why):
-        options = " ".join(f"{option_of(name)} {default.value:g}" for name, default in group)
-        yield f"by default, {options} ({why})"
+        options = say_all(" ", (say(f"[[--{name} {default.value:g}]]") for name, default in group))
+        yield say("by default, ", options, f" ({why})")
 
 
 def held_out_notes(spec: RaftSettings, parts: Split, *, is_one_set: bool) -> Iterator[str]:
@@ -86,12 +86,12 @@ def held_out_notes(spec: RaftSettings, parts: Split, *, is_one_set: bool) -> Ite
     total = len(parts.train) + sum(held_out.values())
     large = [name for name, size in held_out.items() if size > 2 * _ENOUGH_HELD_OUT]
     options = [
-        f"{option_of(name)} {_ENOUGH_HELD_OUT / total:.2g}" for name in large if name not in spec.model_fields_set
+        say(f"[[--{name} {_ENOUGH_HELD_OUT / total:.2g}]]") for name in large if name not in spec.model_fields_set
     ]
     if options:
         interval = f"{_ENOUGH_HELD_OUT:,} give an interval of ±{100 * (half_width(_ENOUGH_HELD_OUT) or 0):.1f} pts"
-        advice = f"a new run with {' '.join(options)} tests faster, and trains on more"
-        yield f"{sum(held_out.values()):,} of {total:,} problems are held out, and {interval}; {advice}"
+        advice = say("a new run with ", say_all(" ", options), " tests faster, and trains on more")
+        yield say(f"{sum(held_out.values()):,} of {total:,} problems are held out, and {interval}; ", advice)
 
 
 def _not_given(spec: RaftSettings, defaults: Defaults) -> Defaults:

@@ -15,6 +15,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import say
 from halo_forge.errors import (
     HOW_TO_RESUME,
     ModelError,
@@ -257,9 +258,9 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
             other = adapted
         reject_infilling_problems(other.problems, "--also-test")
         settings = spec if _same_language(other, problems) else spec.model_copy(update=FOR_OTHER_LANGUAGE)
-        judgeable = without_faults(checked(other, settings), f"--also-test {name}", listener)
+        judgeable = without_faults(checked(other, settings), say(f"[[--also-test {name}]]"), listener)
         if not judgeable:
-            raise UserError(f"--also-test {name}: no problem can be judged; see why with halo-forge data check")
+            raise UserError(f"[[--also-test {name}]]: no problem can be judged; see why with halo-forge data check")
         others[name] = other.only([problem.id for problem in judgeable])
     check_installed()
     if (teacher := spec.chosen_teacher()) is not None:
@@ -282,7 +283,7 @@ def _fit_to_run(
         problems = replace(problems, revision=stored.rules_revision)
         if "dev_share" in stored.derived and spec.cycles > 1:
             what = "the run was started with one cycle and no dev problems, so its last cycle is tested"
-            listener(Note.warning(f"{what}; to have the best one chosen, start over with --fresh"))
+            listener(Note.warning(f"{what}; to have the best one chosen, start over with [[--fresh]]"))
     in_use = frozenset() if stored is None else stored.train
     train = without_own_tests(problems.train_prompts or str(spec.prompts), problems.parts.train, listener, keep=in_use)
     problems = _hold_out(spec, replace(problems, parts=replace(problems.parts, train=train)), learned, listener)
@@ -299,7 +300,7 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     parts = problems.parts
     if problems.procedure.holds_out_duplicates:
         parts = without_duplicates(parts, listener, is_one_set=problems.train_prompts is None)
-        parts = replace(parts, test=not_learned(parts.test, learned, f"--prompts {spec.prompts}", listener))
+        parts = replace(parts, test=not_learned(parts.test, learned, say(f"[[--prompts {spec.prompts}]]"), listener))
     if 0 < len(parts.test) < FEW_TEST_PROBLEMS:
         size = f"the test set has {pluralise(len(parts.test), 'problem')}"
         listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW_TEST_PROBLEMS}"))
@@ -307,7 +308,9 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     others = {}
     learned_afterwards = [*learned, *map(Fingerprint.of, parts.train)] if problems.others else []
     for name, other in problems.others.items():
-        others[name] = other.keeping(not_learned(other.problems, learned_afterwards, f"--also-test {name}", listener))
+        others[name] = other.keeping(
+            not_learned(other.problems, learned_afterwards, say(f"[[--also-test {name}]]"), listener)
+        )
     return replace(problems, parts=parts, others=others)
 
 
@@ -316,7 +319,7 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
     spec = with_default_agent(spec, problems.parts, stored)
     for name, other in problems.others.items():
         if spec.agent is None and not spec.is_agent and any(problem.needs_agent for problem in other.problems):
-            listener(Note.warning(f"--also-test {name} needs an agent, and gets single answers in this run"))
+            listener(Note.warning(f"[[--also-test {name}]] needs an agent, and gets single answers in this run"))
     of_set: JSONObject = {}
     if spec.is_agent:
         reject_leaked_answers(problems.parts, (other.problems for other in problems.others.values()))
@@ -327,7 +330,7 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
 
     if spec.max_tokens is None and stored is not None and stored.max_tokens is not None:
         update["max_tokens"] = stored.max_tokens
-        listener(Note(f"note: the stored run keeps --max-tokens {stored.max_tokens}"))
+        listener(Note(f"note: the stored run keeps [[--max-tokens {stored.max_tokens}]]"))
     if spec.prompt_revision is None:
         newest = spec.newest_prompt_revision
         update["prompt_revision"] = revision = newest if stored is None else stored.prompt_revision
@@ -351,7 +354,7 @@ def _run_cycles(
     listener(Note(f"{to_train} to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"))
     listener(Planned(planned))
     for note in planned.notes:
-        listener(Note(f"plan: {note}"))
+        listener(Note(say("plan: ", note)))
 
     tools = LlamaCppTools(None, cancel) if setup.exporter is None else setup.exporter.tools
     runner = PhaseRunner(
@@ -378,7 +381,7 @@ def _run_cycles(
     except PhaseNeedsNewRun:
         raise
     except PhaseFailed as failed:
-        raise PhaseFailed(f"{failed}; {HOW_TO_RESUME}") from failed
+        raise PhaseFailed(failed, "; ", HOW_TO_RESUME) from failed
     finally:
         runner.process.close()
         close_session(paths)
@@ -411,7 +414,7 @@ def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool = Fals
     dev = without_faults(parts.dev, "the dev set", listener, planned=planned)
     parts = Split(parts.train, dev, without_faults(test, "the test set", listener, planned=planned))
     if test and not parts.test:
-        raise UserError(f"--prompts {name}: no test problem can be judged; see why with halo-forge data check")
+        raise UserError(f"[[--prompts {name}]]: no test problem can be judged; see why with halo-forge data check")
     if all(problem.fault is not None for problem in parts.train):
         raise UserError("no training problem can be judged; see why with halo-forge data check")
 
@@ -444,7 +447,7 @@ def _separate_training_set(spec: _Spec) -> str | None:
         return str(spec.train_prompts)
     default = TRAINING_SETS.get(str(spec.prompts))
     if default is None and spec.train_only is not None:
-        raise UserError("--train-only chooses among --train-prompts; add that option, or give --only")
+        raise UserError("[[--train-only]] chooses among [[--train-prompts]]; add that option, or give [[--only]]")
     return default
 
 

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.results.raft_run import BASELINE, FINAL, SHAM
 from halo_forge.training.raft.plan import Plan, RunPaths, Sampling, TestSet
 
@@ -37,7 +38,7 @@ def why_not_greedy(plan: Plan, paths: RunPaths) -> str | None:
     if plan.greedy_test or plan.tests_greedily:
         return None
     if plan.greedy_test is False:
-        return "of --no-greedy-test"
+        return say("of [[--no-greedy-test]]")
 
     if not plan.procedure.adds_greedy_test:
         reason = "this run was started without it"
@@ -47,7 +48,7 @@ def why_not_greedy(plan: Plan, paths: RunPaths) -> str | None:
         reason = "a thinking model can loop with it"
     else:
         return None
-    return f"{reason} (--greedy-test adds it)"
+    return say(f"{reason} ([[--greedy-test]] adds it)")
 
 
 def _has_thought(results: list[Path]) -> bool:

@@ -34,7 +34,7 @@ class Exporter:
             return None
         folder = None if settings.llama_cpp is None else Path(settings.llama_cpp)
         if folder is not None and not folder.is_dir():
-            raise UserError(f"--llama-cpp {folder} is not a directory; give a clone of llama.cpp")
+            raise UserError(f"[[--llama-cpp {folder}]] is not a directory; give a clone of llama.cpp")
         return cls(weights, source, LlamaCppTools(folder, cancel))
 
     def check(self, base: Path) -> None:

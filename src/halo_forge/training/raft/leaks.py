@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import chain, product
 
+from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, quote
 from halo_forge.problems.checks.fingerprints import is_commit
 from halo_forge.training.split import Split
@@ -21,14 +22,18 @@ def reject_leaked_answers(split: Split, also_tested: Iterable[Sequence[Problem]]
     """Raise `ProblemFileError` if the workspace of a training problem shows the answer to a dev or test problem."""
     train = [problem for problem in split.train if problem.is_tree]
     for held_out, advice in (
-        (chain(split.test, *also_tested), "train on another repository (--train-prompts), or on older commits"),
-        (split.dev, "give --dev-share 0"),
+        (
+            chain(split.test, *also_tested),
+            say("train on another repository ([[--train-prompts]]), or on older commits"),
+        ),
+        (split.dev, say("give [[--dev-share 0]]")),
     ):
         for seen, unseen in product(train, held_out):
             if unseen.is_tree and _shows_answer(seen, unseen):
                 raise ProblemFileError(
                     f"the workspace of {quote(seen.id)} to train on can show the answer to {quote(unseen.id)}, "
-                    f"which is held out; {advice}"
+                    "which is held out; ",
+                    advice,
                 )
 
 

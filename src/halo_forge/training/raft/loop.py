@@ -22,6 +22,7 @@ from typing import Literal
 
 from halo_forge._util.counting import counted
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import say
 from halo_forge.errors import SampleFileError, TemplateRefused, TrainingError, pluralise
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.problems.checks.fingerprints import Fingerprint
@@ -164,8 +165,8 @@ class Cycles:
         is_too_few = replace(self.plan.training, fits_batch=False).remedy(kept) is not None
         if is_too_few and (cause := mostly_cut(self.candidates(number))):
             too_few = f"{pluralise(kept, 'example is', 'examples are')} too few to learn from"
-            anyway = "to train on them all the same, give --epochs"
-            raise TrainingError(f"{too_few}, because {cause}; {higher_limit_advice(self.plan)}; {anyway}")
+            anyway = say("to train on them all the same, give [[--epochs]]")
+            raise TrainingError(f"{too_few}, because {cause}; ", higher_limit_advice(self.plan), "; ", anyway)
 
     def _advise_references(self, number: int) -> None:
         if self.plan.rules.references is not References.NONE or self.plan.settings.is_agent:
@@ -174,7 +175,7 @@ class Cycles:
         count = sum(p.solution is not None and p.fault is None and not p.is_tree for p in unsolved)
         if 2 * count > len(self.problems):
             what = f"{count} of {len(self.problems)} problems are unsolved, and have a reference"
-            self.runner.listener(Note(f"note: {what}; --references unsolved learns those too"))
+            self.runner.listener(Note(f"note: {what}; [[--references unsolved]] learns those too"))
 
     def keep_merged(self, needed: Collection[int], up_to: int) -> None:
         """With ``--keep-merged chosen``, delete the merged weights of the cycles 1 to `up_to`, unless `needed`."""
@@ -245,8 +246,8 @@ class Cycles:
         try:
             self._train(cycle_paths, _SHAM_CYCLE, self.plan.base, TrainSettings.from_json(settings))
         except TrainingError as error:  # its advice may name an option that can no longer change
-            advice = "only --micro-batch can still change, so you may have to leave out --control"
-            raise TrainingError(f"the sham was not trained ({error}); {advice}") from error
+            advice = say("only [[--micro-batch]] can still change, so you may have to leave out [[--control]]")
+            raise TrainingError("the sham was not trained (", error, "); ", advice) from error
 
     def _select_for_sham(self, record: JSONObject) -> TrainingSelection:
         """Random samples, as many as the cycle of this `record` has learned, and under the same bound on length."""
@@ -261,7 +262,7 @@ class Cycles:
         count = max(1, record["selection"]["kept"] - left_out)
         selection = select_randomly(self._unbiased_candidates(), count, self.plan.rules.seed, unfit)
         if not selection.kept:
-            raise TrainingError("cycle 1 has no complete answer that the sham could learn; leave out --control")
+            raise TrainingError("cycle 1 has no complete answer that the sham could learn; leave out [[--control]]")
         return selection
 
     def _unbiased_candidates(self) -> list[TrainingCandidate]:
@@ -366,7 +367,7 @@ class Cycles:
         lengths = (len(example.input_ids) for example in read_examples(cycle_paths.examples))
         fitted = settings.fitted_to(sum(length <= (settings.max_length or length) for length in lengths))
         if fitted.batch != settings.batch:
-            self.trainer.listener(Note(f"note: there are few examples, so --batch-size is {fitted.batch}"))
+            self.trainer.listener(Note(f"note: there are few examples, so [[--batch-size]] is {fitted.batch}"))
         return fitted
 
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import say
 from halo_forge.errors import (
     HOW_TO_RESUME,
     ChildHung,
@@ -180,8 +181,8 @@ class Trainer:
             unchanged_restarts += limits == job.limits
             if unchanged_restarts > _MAX_UNCHANGED_RESTARTS:
                 raise TrainingError(
-                    f"memory keeps running out with {size}, which has fitted before; free some memory, and repeat "
-                    f"the command to resume, or give --max-length {failed.length - 1} to start this training again"
+                    f"memory keeps running out with {size}, which has fitted before; free some memory, and repeat the "
+                    f"command to resume, or give [[--max-length {failed.length - 1}]] to start this training again"
                 )
             self.listener(Note(f"note: memory ran out with {size}; {change}"))
             job = replace(job, limits=limits)
@@ -222,7 +223,7 @@ class Trainer:
                     errors.append(reason)
                 case {"out_of_memory": memory}:
                     out_of_memory.append(message.get("rank", 0))
-                    errors.insert(0, f"{memory} ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
+                    errors.insert(0, say(f"{memory} ran out while {stages[-1]}; ", memory_advice(job, stages[-1])))
 
         try:
             with log_path.open("w+b") as log, waiting(self.listener, stages[0]):
@@ -252,9 +253,11 @@ def _with_earlier_limits(job: Job) -> Job:
 def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
     if status != -signal.SIGKILL:
         advice = shared_memory_advice() if status == -signal.SIGBUS else None  # the signal for a full /dev/shm
-        return f"the process that trains ended ({status}) while {stage}; see {log}" + (f"; {advice}" if advice else "")
+        return f"the process that trains ended ({status}) while {stage}; see {log}" + (
+            say("; ", advice) if advice else ""
+        )
     advice = memory_advice(job, stage)
-    return f"the process that trains was killed while {stage}, as the system does when memory runs out; {advice}"
+    return say(f"the process that trains was killed while {stage}, as the system does when memory runs out; ", advice)
 
 
 _MAX_UNCHANGED_RESTARTS = 2
@@ -459,14 +462,14 @@ class PhaseRunner:
                 event = replace(event, text=event.text.removesuffix(f"; {HOW_TO_RESUME}"))
             if isinstance(event, Note) and event.kind in (NoteKind.STOPPED_EARLY, NoteKind.NEEDS_NEW_RUN):
                 error = PhaseNeedsNewRun if event.kind is NoteKind.NEEDS_NEW_RUN else PhaseFailed
-                failure = error(f"{output} is not complete: {event.text.removeprefix(STOPPED_EARLY_NOTE)}")
+                failure = error(say(f"{output} is not complete: ", event.text.removeprefix(STOPPED_EARLY_NOTE)))
             else:
                 self.listener(event)
 
         try:
             result = self.process.run(spec, rounds, listener, self.cancel)
         except RunKilled as killed:
-            raise PhaseFailed(f"{output} is not complete: {killed}") from killed
+            raise PhaseFailed(f"{output} is not complete: ", killed) from killed
         if result.total_missing:
             raise failure
         return result

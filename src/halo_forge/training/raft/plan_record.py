@@ -91,7 +91,7 @@ def read_plan(paths: RunPaths) -> PlanRecord | None:
                 return None
             stored = dict(json.loads(paths.plan.read_bytes()))
     except ValueError:
-        raise StoreError(f"{paths.plan} is damaged; choose another --output") from None
+        raise StoreError(f"{paths.plan} is damaged; choose another [[--output]]") from None
 
     if stored.get("teacher"):
         stored["teacher"] = without_teachers_secrets(stored["teacher"])

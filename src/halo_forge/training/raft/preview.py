@@ -10,6 +10,7 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, UserError
 from halo_forge.models.engine_reuse import Lengths
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -296,7 +297,9 @@ def _checked_student(setup: Setup, tokenizer: Callable[[], PromptTokenizer]) -> 
 
 def _check_style(plan: Plan, style: PromptStyle) -> None:
     if plan.stop_after_code and style is not PromptStyle.CHAT:
-        raise UserError("--stop-after-code is for chat answers, and this model gets completion prompts; leave it out")
+        raise UserError(
+            "[[--stop-after-code]] is for chat answers, and this model gets completion prompts; leave it out"
+        )
 
 
 def dry_run_preview(setup: Setup, for_judging: Sequence[Download] = ()) -> DryRun:
@@ -366,6 +369,6 @@ def _with_estimates(
     training = estimate(work, shape, this_machine(), trial)
     if (bound := work.settings.max_length) is not None and bound < work.long_example:
         usual = f"a prompt with a long answer has about {work.long_example:,} tokens"
-        warning = f"--max-length {bound} may leave out many examples, or all: {usual}"
+        warning = say(f"[[--max-length {bound}]] may leave out many examples, or all: {usual}")
         training = replace(training, warnings=(*training.warnings, warning))
     return replace(planned, notes=(*planned.notes, *notes), training=training)

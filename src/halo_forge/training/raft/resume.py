@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import StoreError
 from halo_forge.models.weights.directories import Checkpoint, has_whole_weights, model_directory
 from halo_forge.runs.resuming.reuse import content_of
@@ -120,8 +121,8 @@ def _check_changes(paths: RunPaths, stored: PlanRecord, requested: PlanRecord, p
 
     old, new = (plan.outcome_settings(without=changeable) for plan in (stored, requested))
     if refused := differences(old, new):
-        advice = "choose another --output, or keep it aside with --fresh"
-        raise StoreError(f"{paths.root} holds a run with other settings ({join_differences(refused, 6)}); {advice}")
+        advice = say("choose another [[--output]], or keep it aside with [[--fresh]]")
+        raise StoreError(f"{paths.root} holds a run with other settings (", join_differences(refused, 6), "); ", advice)
     return bool(differences(stored.outcome_settings(), requested.outcome_settings()))
 
 

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
+from halo_forge.advice import say
 from halo_forge.errors import TrainingError, UserError, convert_errors, last_line
 from halo_forge.host import log_folder
 from halo_forge.models.hardware.cards import card_count, chosen_count
@@ -57,7 +58,7 @@ def try_training(
             try:
                 exporter.write(paths.final_model, paths.gguf)
             except UserError as error:
-                raise UserError(f"--export: {str(error).replace(str(paths.final_model), 'the model')}") from None
+                raise UserError("[[--export]]: ", str(error).replace(str(paths.final_model), "the model")) from None
             disk = replace(disk, exported=max(disk.exported, paths.gguf.stat().st_size))
     disk.check(root)
     return figures
@@ -73,7 +74,7 @@ def _with_kept_log(message: str, log: Path) -> str:
             NamedTemporaryFile(prefix="halo-forge-trial-", suffix=".log", dir=log_folder(), delete=False) as copy,
         ):
             copy.write(content)
-            return f"{message} (log: {copy.name})"
+            return say(message, f" (log: {copy.name})")
     return message
 
 

@@ -26,6 +26,7 @@ from halo_forge._util.counting import counted
 from halo_forge._util.readers.files import Record, Source, is_of_a_run, open_file, read_records, stem
 from halo_forge._util.readers.loader_names import is_loader
 from halo_forge._util.readers.tables import without_null
+from halo_forge.advice import say
 from halo_forge.errors import (
     ProblemFileError,
     SampleFileError,
@@ -171,7 +172,7 @@ def read_data(
 def check_data(name: str, *, names_columns: bool = False) -> None:
     """Raise `UserError` for those mistakes in ``--data`` that show before the data is read."""
     if is_of_a_run(name) or starts_like_result(Path(name)):
-        raise UserError(f"--data {name} is the output of a run; write training data with halo-forge data export")
+        raise UserError(f"[[--data {name}]] is the output of a run; write training data with halo-forge data export")
     if os.path.exists(name) or is_loader(name) or _is_on_hub(name):
         return
     if not is_known_set(name):
@@ -179,7 +180,7 @@ def check_data(name: str, *, names_columns: bool = False) -> None:
             return
     refuse_test_set("--data", name)
     if names_columns:
-        raise UserError(f"--data {name} is a problem set; leave --prompt-columns and --answer-columns out")
+        raise UserError(f"[[--data {name}]] is a problem set; leave [[--prompt-columns]] and [[--answer-columns]] out")
 
 
 def _is_on_hub(name: str) -> bool:
@@ -276,14 +277,14 @@ class _Reader:
             marked = "every row is marked as bad, such as by a 'label' that is false; give good rows"
             empty = "there is no answer in it; write one JSON object a line, with 'prompt' and 'completion'"
             raise self.source.invalid(marked if bad_rows else empty)
-        all_encoded.notes.extend(f"note: {note}" for note in self.source.notes)
+        all_encoded.notes.extend(say("note: ", note) for note in self.source.notes)
         if unusable:
             all_encoded.notes.append(f"note: {pluralise(len(unusable), 'row')} left out, such as {unusable[0]}")
         if bad_rows:
             all_encoded.notes.append(f"note: {pluralise(bad_rows, 'row')} marked as bad, and left out")
         if unread:
             names = ", ".join(map(quote, unread.values()))
-            all_encoded.notes.append(f"note: these columns are not read: {names}; to use them, {NAME_COLUMNS}")
+            all_encoded.notes.append(say(f"note: these columns are not read: {names}; to use them, ", NAME_COLUMNS))
         return all_encoded
 
     def _encode(self, row: Row) -> Encoded:
@@ -355,11 +356,11 @@ class _Reader:
     def _conversation(self, converted: JSONObject) -> Encoded:
         data = ConversationRecord.model_validate(converted)
         if self.tokenizer.style is not PromptStyle.CHAT:
-            what = "'messages' has a conversation, which needs a chat model and --prompt-style chat"
-            raise UnreadableRow(f"{what}; otherwise give texts as 'prompt' and 'completion'")
+            what = say("'messages' has a conversation, which needs a chat model and [[--prompt-style chat]]")
+            raise UnreadableRow(what, "; otherwise give texts as 'prompt' and 'completion'")
         if any(TURN_START.match(message.content) for message in data.messages if message.role == "user"):
             what = "a prompt is written in a chat template already, and would get the model's template too"
-            raise UnreadableRow(f"{what}; give its plain text, or a prompt with --prompt-style completion")
+            raise UnreadableRow(what, "; give its plain text, or a prompt with [[--prompt-style completion]]")
         for position, message in enumerate(data.messages):
             if message.function_call is not None:
                 raise UnreadableRow(f"'messages[{position}].function_call' is an old form; write it as 'tool_calls'")
@@ -367,7 +368,7 @@ class _Reader:
                 raise UnreadableRow(f"'messages[{position}]' has tool calls; give it the role assistant")
             if message.tool_calls and not data.tools:
                 what = f"'messages[{position}]' has tool calls, and 'tools' is missing"
-                raise UnreadableRow(f"{what}; add the definitions that the model is to get in its prompt")
+                raise UnreadableRow(what, "; add the definitions that the model is to get in its prompt")
 
         messages = [message.for_template() for message in data.messages]
         for turn in messages:

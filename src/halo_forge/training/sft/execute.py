@@ -18,6 +18,7 @@ from halo_forge._util.caching.cache import file_sha256
 from halo_forge._util.counting import counted
 from halo_forge._util.readers.loader_names import is_loader
 from halo_forge._util.text import format_bytes
+from halo_forge.advice import say
 from halo_forge.errors import StoreError, TrainingError, UserError, convert_errors, pluralise
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.preview import missing_download
@@ -115,7 +116,7 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     exporter, requested = _checked_outputs(spec, source, base, cancel), _identity(spec, base)
     if done_marker.is_complete(paths.root) and not spec.fresh:
         _refuse_other_settings(paths, requested, has_batch="batch_size" in spec.model_fields_set)
-        listener(Note(f"{paths.root} is complete already; --fresh trains again"))
+        listener(Note(f"{paths.root} is complete already; [[--fresh]] trains again"))
     else:
         metrics = _train(spec, source, base, exporter, listener, cancel)
         files.atomic_write(paths.record, [encode_document({"asked": requested, **metrics})])
@@ -140,7 +141,7 @@ def dry_run(spec: SftSpec, listener: Listener, cancel: threading.Event) -> DryRu
         _checked_outputs(spec, source, base, cancel)
         if done_marker.is_complete(paths.root) and not spec.fresh:
             _refuse_other_settings(paths, _identity(spec, base), has_batch="batch_size" in spec.model_fields_set)
-            notes.append(f"{paths.root} is complete already; --fresh trains again")
+            notes.append(say(f"{paths.root} is complete already; [[--fresh]] trains again"))
         else:
             check_writable(paths.root, str(paths.root))
             shape = describe_base(base, in_4_bits=spec.load_in_4bit)
@@ -260,7 +261,7 @@ def _checked_work(spec: SftSpec, base: Path, shape: ModelDescription, examples: 
     """The work of learning these examples. It is refused if they are too few, or if the disk is too small."""
     all_lengths = [len(example.input_ids) for example in examples]
     if not (lengths := [length for length in all_lengths if length <= (spec.max_length or length)]):
-        raise UserError(f"--max-length {spec.max_length} leaves no example; give at least {min(all_lengths)}")
+        raise UserError(f"[[--max-length {spec.max_length}]] leaves no example; give at least {min(all_lengths)}")
 
     settings, choices = spec.train_settings(spec.seed), replace(spec.choices(), may_grow_batch=True)
     plan = plan_machine(shape, this_machine(), choices, len(lengths), max(lengths))
@@ -306,12 +307,12 @@ def _references(
     """The examples for a problem set's reference solutions."""
     reject_infilling_problems(problems.problems, "training")
     if all(problem.is_tree for problem in problems.problems):  # judging would first build their environments
-        raise UserError(f"{problems.name} has only projects, whose references cannot be learned; give other --data")
+        raise UserError(f"{problems.name} has only projects, whose references cannot be learned; give other [[--data]]")
     if (warning := shown_tests_warning(problems.problems)) is not None:
         listener(Note.warning(warning))
 
     by_id = {problem.id: problem for problem in problems.problems}
-    data = Encoded(notes=[f"note: {line}" for line in problems.notes])
+    data = Encoded(notes=[say("note: ", line) for line in problems.notes])
     references = passing_references(problems, tokenizer, JudgingSettings(), listener, cancel)
     for reference in counted(references, "encoding references"):
         problem = by_id[reference.sample.problem_id]
@@ -340,12 +341,12 @@ def _refuse_other_uses(root: Path) -> None:
     """As a ``--model``, the folder has to mean the new model, and no other."""
     for name in _OTHER_USES:
         if os.path.exists(root / name):
-            raise StoreError(f"{root} holds something else ({name}); choose another --output")
+            raise StoreError(f"{root} holds something else ({name}); choose another [[--output]]")
 
 
 def _refuse_other_settings(paths: SftPaths, requested: JSONObject, *, has_batch: bool = False) -> None:
     """Refuse a finished model with settings other than `requested`. Unless it `has_batch`, any default one will do."""
-    advice = "choose another --output, or keep it aside with --fresh"
+    advice = say("choose another [[--output]], or keep it aside with [[--fresh]]")
     base, stages = Path(requested["base"]), Checkpoint(paths.final_model).stages()
     base_stages = Checkpoint(base).stages()
     try:
@@ -367,12 +368,12 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject, *, has_batch:
             steps = settings.total_steps(trained["examples"])
             changes = differences({"steps": trained["steps"]}, {"steps": steps})
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
-        raise StoreError(f"{paths.record} is damaged; {advice}") from None
+        raise StoreError(f"{paths.record} is damaged; ", advice) from None
     if changes:
         shown = join_differences(changes, limit=6)
-        raise StoreError(f"{paths.root} holds a model that was trained with other settings ({shown}); {advice}")
+        raise StoreError(f"{paths.root} holds a model that was trained with other settings (", shown, "); ", advice)
     if stages and base_stages and base_stages[-1:] != stages[-2:-1]:  # the last stage is this training
-        raise StoreError(f"{paths.root} was not trained from the weights that {requested['model']} has now; {advice}")
+        raise StoreError(f"{paths.root} was not trained from the weights that {requested['model']} has now; ", advice)
 
 
 def _comparable(identity: JSONObject, other: JSONObject) -> JSONObject:

@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
+from halo_forge.advice import say
 from halo_forge.errors import UserError, quote
 from halo_forge.models.messages import as_object, as_objects, parse_if_json
 from halo_forge.types import JSONObject
@@ -40,7 +41,7 @@ _SHORT_ANSWER = 20  # characters
 _INSIDE_WORD = re.compile(r"[\w.-]", re.ASCII)  # 4 is not the last word of 14, 0.4 or -4
 _PYTHON_MESSAGES = (("'role': 'user'", "'content': "), ("'from': 'human'", "'value': "))  # pandas writes such CSV
 
-NAME_COLUMNS = "give --prompt-columns and --answer-columns"
+NAME_COLUMNS = say("give [[--prompt-columns]] and [[--answer-columns]]")
 COLUMNS = frozenset({*_CONVERSATIONS, *_QUESTIONS, *_DESCRIPTIONS, *_DETAILS, *_ANSWERS, "prompt", "text", "tools"})
 TURN_START = re.compile(  # how the common chat templates start, perhaps after BOS
     r"\s*(<[^<>\s]+>\s*)?(<\|(im_start|start_header_id|start_of_role|start|system|user)\|>|\[INST\]|\[gMASK\]|"
@@ -102,7 +103,7 @@ class Row:
             messages = parse_if_json(self._take(names[0]))
             _refuse_python_syntax(messages, f"'{column}'")
             if not isinstance(messages, list):  # such as the conversation's id
-                raise UnreadableRow(f"'{column}' must be a list of messages; to use other columns, {NAME_COLUMNS}")
+                raise UnreadableRow(f"'{column}' must be a list of messages; to use other columns, ", NAME_COLUMNS)
             return self._conversation(self._turns("user", messages, column))
         elif self.names.keys() & _CONVERSATIONS and self.unread.keys().isdisjoint(COLUMNS - {"tools"}):
             return self._conversation([])  # it is empty
@@ -128,7 +129,7 @@ class Row:
                 self._origins["prompt"] = self._origins["completion"]
             return self._conversation(continued(asked, self._turns("assistant", answer, self._origins["completion"])))
         if not (isinstance(question, str) and isinstance(answer, str)):
-            raise UnreadableRow(f"the {'answer' if isinstance(question, str) else 'prompt'} is no text; {NAME_COLUMNS}")
+            raise UnreadableRow(f"the {'answer' if isinstance(question, str) else 'prompt'} is no text; ", NAME_COLUMNS)
         is_plain = not TURN_START.match(question)
         if as_chat and is_plain and self._present((*_SYSTEM_PROMPTS, "history")) and not in_own_template(question):
             turns = self._history() + self._turns("user", question, self._origins["prompt"])
@@ -143,7 +144,7 @@ class Row:
         if key == "text" or self._origins[key]:
             return f"'{key}' is empty; fill it, or leave the row out"
         if self.unread:
-            return f"'{key}' is missing; to use {', '.join(map(quote, self.unread.values()))}, {NAME_COLUMNS}"
+            return say(f"'{key}' is missing; to use {', '.join(map(quote, self.unread.values()))}, ", NAME_COLUMNS)
         return f"'{key}' is missing; give 'prompt' and 'completion', or 'messages'"
 
     def with_own_names(self, error: str) -> str:
@@ -215,7 +216,7 @@ class Row:
             names = self._present(("text",)) or self._present(_DESCRIPTIONS)  # MBPP has `text`
         names += self._present(_DETAILS)
         if len(names) > 1 and (other := next((name for name in names if not isinstance(self._cells[name], str)), None)):
-            raise UnreadableRow(f"'{self.names[other]}' is no text; {NAME_COLUMNS}")
+            raise UnreadableRow(f"'{self.names[other]}' is no text; ", NAME_COLUMNS)
         usual = (*_QUESTIONS, "prompt", "text", *_DESCRIPTIONS)
         empty = [name for name in usual if name in self.names and name not in self.unread]
         self._origins["prompt"] = " + ".join(self.names[name] for name in names or empty[:1])

@@ -86,7 +86,7 @@ def _train(job: Job, report_progress: ReportProgress, ranks: Ranks) -> None:
     except Diverged as error:
         if len(trainer.steps) == 1:  # the first gradient is that of the base model
             raise TrainingError(f"{error}, although no weight has changed yet") from error
-        raise TrainingError(f"{error}; lower --learning-rate, which was {trainer.learning_rate:.2g}") from error
+        raise TrainingError(f"{error}; lower [[--learning-rate]], which was {trainer.learning_rate:.2g}") from error
     figures = trainer.compare_and_save()
     check_figures(figures)
     if job.trial:

@@ -63,7 +63,8 @@ def with_new_adapter(base: Any, settings: TrainSettings) -> AdaptedModel:
     selected = [target for target in targets if target.kind in settings.layers]
     if not selected:
         raise TrainingError(
-            f"--layers {','.join(settings.layers)}: the model has no such layers; give some of {', '.join(available)}"
+            f"[[--layers {','.join(settings.layers)}]]: the model has no such layers; "
+            f"give some of {', '.join(available)}"
         )
     modules = [target.name for target in selected if not target.is_parameter]
     # Each token is routed to several experts, so divide the rank among them.

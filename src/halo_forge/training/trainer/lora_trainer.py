@@ -201,8 +201,9 @@ class LoraTrainer:
         too_long = sum(length <= (self.settings.max_length or length) for length in self._left_out)
         if not may_leave_out(too_long, total := too_long + len(self.examples)):
             raise TrainingError(
-                f"memory ran out for {too_long} of {total} examples; give --max-length {self._longest} to leave them "
-                f"out, or {memory_advice(self.job, LOADING_STAGE)}"
+                f"memory ran out for {too_long} of {total} examples; "
+                f"give [[--max-length {self._longest}]] to leave them out, or ",
+                memory_advice(self.job, LOADING_STAGE),
             )
 
     def _new_trainer(self, rows: list[dict[str, list[int]]], steps: int) -> MicroBatchTrainer:

@@ -53,8 +53,8 @@ def suite_verdict(execution: Execution, report: JSONObject, limits: ResourceLimi
         reason = why_not_parsed(execution, limits)
         if report.get("importing"):  # the run ended while the tests' own imports ran
             raise JudgeError(
-                f"the tests could not import {report['importing']} ({reason.strip()}); give more with "
-                "--memory-limit or --time-limit"
+                f"the tests could not import {report['importing']} ({reason.strip()}); "
+                "give more with [[--memory-limit]] or [[--time-limit]]"
             )
         return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=report.get("detail") or reason)
     outcome, detail = _suite_outcome(report, execution, limits)

@@ -20,6 +20,7 @@ from dataclasses import dataclass, field, replace
 from importlib.util import MAGIC_NUMBER, find_spec
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import ToolchainError, last_line, quote_path
 from halo_forge.host import Host, container_host
 from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
@@ -143,15 +144,15 @@ def find_interpreter(location: str, title: str | None = None) -> Interpreter:
 
     Raises ToolchainError if there is no such Python, it does not work, or it exposes files that programs must not see.
     """
-    label = title or f"--python {quote_path(location)}"
+    label = title or say(f"[[--python {quote_path(location)}]]")
     python = Path(os.path.abspath(location))
     if python.is_dir():
         python /= "bin/python"
     host = container_host()
     if host is not None and title is None and is_for_another_system(python, host):
-        raise ToolchainError(f"{label}: it has no Python for the container; give --python a requirements file")
+        raise ToolchainError(say(label, ": it has no Python for the container; give [[--python]] a requirements file"))
     if not os.access(python, os.X_OK) or not python.name.startswith("python"):  # never start anything else
-        raise ToolchainError(f"{label}: there is no Python ({python}); name an environment (python3 -m venv ENV)")
+        raise ToolchainError(say(label, f": there is no Python ({python}); name an environment (python3 -m venv ENV)"))
     try:
         completed = subprocess.run(
             [python, "-I", "-S", "-B", describe_python.__file__],
@@ -165,18 +166,21 @@ def find_interpreter(location: str, title: str | None = None) -> Interpreter:
         implementation, version = description["implementation"], description["version"]
     except subprocess.CalledProcessError as error:
         reason = last_line(error.stderr.encode()) or f"exit status {error.returncode}"
-        raise ToolchainError(f"{label}: this Python does not work: {reason}") from None
+        raise ToolchainError(say(label, f": this Python does not work: {reason}")) from None
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
-        raise ToolchainError(f"{label}: this is not a working Python: {error}") from None
+        raise ToolchainError(say(label, f": this is not a working Python: {error}")) from None
     if "executable" not in description:  # `describe_python` omits it for a Python that is too old, or is not CPython
         oldest = ".".join(map(str, describe_python.OLDEST))
         raise ToolchainError(
-            f"{label}: it is {implementation} {version}; make the environment with CPython {oldest} or newer"
+            say(label, f": it is {implementation} {version}; make the environment with CPython {oldest} or newer")
         )
     if "halo-forge" in description["packages"]:
         raise ToolchainError(
-            f"{label}: halo-forge itself is installed there, and programs must not see it; make an environment for "
-            "them: python3 -m venv ENV"
+            say(
+                label,
+                ": halo-forge itself is installed there, and programs must not see it; "
+                "make an environment for them: python3 -m venv ENV",
+            )
         )
     executable = Path(description["executable"])
     return Interpreter(

@@ -14,6 +14,7 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.data.from_repo.commits.candidates import find_candidates
 from halo_forge.data.from_repo.commits.fairness.describing import Describer, destination_note
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
@@ -62,7 +63,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
     """Make the set. Returns its folder, and the number of commits that were not tried because of the limit."""
 
     def note(text: str) -> None:
-        listener(Note(f"note: {text}"))
+        listener(Note(say("note: ", text)))
 
     spec = request.spec
     model = None if spec.describe is None else find_model(str(spec.describe))
@@ -93,7 +94,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
         for line in _first_notes(request, runners, head.own):
             note(line)
         if head.secrets:
-            note(f"{dummies_note(head.secrets)}; --keep-file keeps a file as it is")
+            note(say(f"{dummies_note(head.secrets)}; [[--keep-file]] keeps a file as it is"))
         stack.enter_context(folder.undoing_on_failure(restorer(log.key)))
         changed = [*_store_dependencies(request, log.key, runners, head.own), *_store_variables(request, log.key)]
         chooser = RunnerChooser(factories, [runner for runner, _ in runners.unusable], head, listener)
@@ -108,7 +109,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
         stack.enter_context(folder.opened(Manifest(inputs=inputs), tree=None, is_new=old_manifest is None))
         versions = installed_versions(factories, head.own)
         if old_manifest is not None:
-            note(f"resuming the set in {spec.output}; --fresh makes it again")
+            note(say(f"resuming the set in {spec.output}; [[--fresh]] makes it again"))
             folder.forget(lambda commit: commit.reason is Reason.OTHER_TESTS)  # their test runner may work now
             if installer is not None:
                 folder.forget(lambda commit: may_need_other_packages(commit) and not commit.had_own_packages)
@@ -151,10 +152,10 @@ def _read_history(request: SetRequest, listener: Listener) -> tuple[Log, list[Lo
         shallow = f"{request.typed} is a shallow clone with {pluralise(len(log.entries), 'commit')}"
         if len(log.entries) == 1:
             raise UserError(f"{shallow}; run git fetch --unshallow there")
-        listener(Note(f"note: {shallow}; for older ones, run git fetch --unshallow there, and add --fresh"))
+        listener(Note(f"note: {shallow}; for older ones, run git fetch --unshallow there, and add [[--fresh]]"))
     entries = [entry for entry in log.entries if since is None or entry.day >= since]
     if not entries:
-        raise UserError(f"--since {since} is after the newest commit, which is of {log.entries[0].day}")
+        raise UserError(f"[[--since {since}]] is after the newest commit, which is of {log.entries[0].day}")
     return log, entries
 
 

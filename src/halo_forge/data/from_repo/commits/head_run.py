@@ -12,6 +12,7 @@ from pathlib import Path
 import psutil
 
 from halo_forge._util.caching.cache import cache_path
+from halo_forge.advice import say, say_all
 from halo_forge.data.from_repo.commits.change import is_source
 from halo_forge.data.from_repo.commits.nearby import files_that_ran
 from halo_forge.data.from_repo.commits.packages.missing_requirements import (
@@ -81,7 +82,7 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
         if any(result.names(Status.PASSED) for _, result in attempts):
             break
     if not attempts:
-        raise UserError(f"--tests selects no tests of {suites.runner.name}; name a directory that has some")
+        raise UserError(f"[[--tests]] selects no tests of {suites.runner.name}; name a directory that has some")
 
     commands, result = max(attempts, key=lambda pair: len(pair[1].names(Status.PASSED)))
     is_shown = not result.names(Status.PASSED) or result.names(Status.FAILED)
@@ -92,7 +93,7 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
         raise _no_test_passes_error(factory, files, result, log, listener)
     result = replace(result, cpu_s=result.cpu_s + factory.reused_build_s)
     for line in _notes(factory, files, commands, result, log):
-        listener(Note(f"note: {line}"))
+        listener(Note(say("note: ", line)))
 
     may_select = suites.runner.selection is not None and not factory.request.spec.all_tests
     needed_s = result.cpu_s - _MIN_SAVED_CPU_S
@@ -120,9 +121,9 @@ def _warning_if_idle(listener: Listener) -> Iterator[None]:
 
     def warn_if_idle() -> None:
         if _cpu_s_of_children() - before_s < _IDLE_CPU_SHARE * _IDLE_AFTER_S and not _has_runnable_child():
-            advice = "if they wait for one of those, press Ctrl-C, and choose other tests with --tests"
-            limits = "the sandbox has no network, and no server but those of --database"
-            listener(Note(f"note: the tests have hardly used a CPU for {_IDLE_AFTER_S} s; {limits}; {advice}"))
+            advice = say("if they wait for one of those, press Ctrl-C, and choose other tests with [[--tests]]")
+            limits = say("the sandbox has no network, and no server but those of [[--database]]")
+            listener(Note(say(f"note: the tests have hardly used a CPU for {_IDLE_AFTER_S} s; ", limits, "; ", advice)))
 
     timer = threading.Timer(_IDLE_AFTER_S, warn_if_idle)
     timer.start()
@@ -162,10 +163,10 @@ def _notes(
     yield f"{counts} of the newest commit passed in the sandbox, with {runner}, in {run.cpu_s:.1f} CPU seconds"
     if run.names(Status.FAILED):
         first_cause = list(missing_requirements(factory, files, run))[:1]
-        yield "; ".join([f"no task uses the failing ones, whose output is in {log}", *first_cause])
+        yield say_all("; ", [f"no task uses the failing ones, whose output is in {log}", *first_cause])
         yield withheld_note(factory, files)
     if commands.build is None and (advice := build_advice(factory, files.own)):
-        yield f"the compiled extensions are not built, so commits that change them make no tasks; {advice}"
+        yield say("the compiled extensions are not built, so commits that change them make no tasks; ", advice)
 
 
 def _no_test_passes_error(
@@ -173,18 +174,20 @@ def _no_test_passes_error(
 ) -> UserError:
     if lines := [line[:200] for line in result.output().split("\n") if line.strip()][-_SHOWN_LINES:]:
         listener(Note("\n".join([f"{factory.suites.runner.name} ended with:", *(f"  {line}" for line in lines)])))
-    listener(Note(f"note: {withheld_note(factory, files)}"))
+    listener(Note(say("note: ", withheld_note(factory, files))))
     cause = result.why_no_test_passes().partition("\n")[0].rstrip(".")
     spec = factory.request.spec
     is_installable = {"maven", "cmake"}.isdisjoint(factory.suites.runner.ecosystems)
     if result.is_truncated or result.first.execution.killed_by:
-        advice = "choose a part of the tests with --tests"
+        advice = say("choose a part of the tests with [[--tests]]")
     elif container_host() is not None and not (spec.install or spec.python) and is_installable:
-        advice = "add --install, which installs the project's packages for the container"
+        advice = say("add [[--install]], which installs the project's packages for the container")
     else:
-        fallback = "if they pass in your shell, give that command with --test"
+        fallback = say("if they pass in your shell, give that command with [[--test]]")
         advice = next(missing_requirements(factory, files, result), fallback)
-    return UserError(f"no test of the newest commit passes in the sandbox: {cause}; {advice} (whole output: {log})")
+    return UserError(
+        f"no test of the newest commit passes in the sandbox: {cause}; ", advice, f" (whole output: {log})"
+    )
 
 
 def _write_log(key: object, tried: Sequence[tuple[CommandSet, RepeatedRun]], folder: Path | None) -> Path:

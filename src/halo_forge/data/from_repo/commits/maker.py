@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence, Set
 from dataclasses import dataclass, replace
 from functools import partial
 
+from halo_forge.advice import say
 from halo_forge.answers.extract import Refusal
 from halo_forge.data.from_repo.commits import messages
 from halo_forge.data.from_repo.commits.candidates import is_split
@@ -160,7 +161,7 @@ class TaskMaker:
         try:
             packages = self.installer.install(factory, tree, draft.entry)
         except DependencyError as error:
-            return failure.model_copy(update={"detail": f"{failure.detail}\n--install: {error}"})
+            return failure.model_copy(update={"detail": say(f"{failure.detail}\n[[--install]]: ", error)})
         screened = self._screen(replace(draft, packages=packages))
         return screened.model_copy(update={"had_own_packages": True}) if isinstance(screened, LeftOut) else screened
 
@@ -302,6 +303,8 @@ def _drop_mocking_tests(draft: Draft, description: str, tests: TaskTests) -> Tas
     mocking = mocking_tests(draft.change, tests.to_fix | tests.to_keep, description)
     if tests.to_fix <= mocking.keys():
         test = min(tests.to_fix)
-        detail = f"{test[:300]} passes only with its call of {quote(mocking[test])}; --show-tests keeps the commit"
+        detail = say(
+            f"{test[:300]} passes only with its call of {quote(mocking[test])}; [[--show-tests]] keeps the commit"
+        )
         return LeftOut(id=id_of(draft.entry), reason=Reason.MOCKS, detail=detail)
     return tests.without_unfair(mocking.keys())

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.data.from_repo.commits.log import git, history_error, is_storable
 from halo_forge.data.from_repo.files import MAX_FILE_MB, is_secret
 from halo_forge.data.from_repo.secrets import find_secrets, with_dummies
@@ -22,7 +23,7 @@ from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.types.project import Tree, is_safe_relative_path
 
 NOT_CHECKED_OUT = "is a submodule that is not checked out; run git submodule update --init --recursive"
-MAY_BE_SECRET = "may hold credentials, so no task has it; if it holds none, name it with --keep-file"
+MAY_BE_SECRET = say("may hold credentials, so no task has it; if it holds none, name it with [[--keep-file]]")
 _EXECUTABLE, _LINK = "100755", "120000"  # git's file modes
 _LFS_POINTER = re.compile(rb"version https://git-lfs\S+\noid sha256:(?P<digest>[0-9a-f]{64})\nsize (?P<size>\d+)\n")
 _TOO_LARGE = f"has more than {MAX_FILE_MB} MB, so no task has it"

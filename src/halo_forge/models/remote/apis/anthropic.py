@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import ClassVar
 
-from halo_forge.errors import ModelError, option_of
+from halo_forge.errors import ModelError
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.controls import CONTROLS, Backend
 from halo_forge.models.messages import Prompt, as_object
@@ -45,7 +45,7 @@ class Messages(Api):
         fields = super().control_fields(model, name, value)
         if Backend.MESSAGES not in CONTROLS[name].backends:
             advice = f"leave it out, or end the address in {CHAT.path}"
-            raise ModelError(f"the Messages API has no {option_of(name)}; {advice}")
+            raise ModelError(f"the Messages API has no [[--{name}]]; {advice}")
         return fields
 
     def has_sent(self, event: JSONObject) -> bool:

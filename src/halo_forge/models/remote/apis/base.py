@@ -45,7 +45,9 @@ class ThinkingField(Enum):
         limit = settings.limit
         budget = (limit.total - limit.max_tokens) or max(_MIN_THINK_BUDGET, limit.total // 2)
         if budget >= limit.total:
-            raise ModelError(f"--thinking on: this model needs {budget} tokens to think; add --think-budget {budget}")
+            raise ModelError(
+                f"[[--thinking on]]: this model needs {budget} tokens to think; add [[--think-budget {budget}]]"
+            )
         return {"type": "enabled", "budget_tokens": budget}
 
 

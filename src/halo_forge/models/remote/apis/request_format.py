@@ -12,6 +12,7 @@ import re
 from collections.abc import Container, Mapping
 from dataclasses import dataclass, field, replace
 
+from halo_forge.advice import say
 from halo_forge.errors import ModelError, option_of
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import Prompt, Request, without_none
@@ -115,22 +116,24 @@ class RequestFormat:
 
         fields = {option_of(name): api.control_fields(model, name, value) for name, value in settings.controls.items()}
         if settings.thinking is not None and (switch := api.known_thinking_switch(model, settings)) is not None:
-            fields["--thinking"] = switch
+            fields[say("[[--thinking]]")] = switch
         if settings.reasoning_effort is not None:
             self._require_effort()
-            fields["--reasoning-effort"] = api.effort_fields(model, settings.reasoning_effort)
+            fields[say("[[--reasoning-effort]]")] = api.effort_fields(model, settings.reasoning_effort)
         for name, value in (settings.request_fields or {}).items():
-            fields[f"--request-field {name}"] = {name: value}
+            fields[say(f"[[--request-field {name}]]")] = {name: value}
         return fields
 
     def _require_effort(self) -> None:
         model = self.model
         if model.template is not None and "reasoning_effort" not in model.template.source:
-            raise ModelError(f"the chat template of {model.name} has no reasoning effort; leave out --reasoning-effort")
+            raise ModelError(
+                f"the chat template of {model.name} has no reasoning effort; leave out [[--reasoning-effort]]"
+            )
         if model.is_anthropic and self.api is not MESSAGES:
             raise ModelError(
-                "Anthropic's OpenAI-compatible API ignores --reasoning-effort; leave it out, or give an address that "
-                f"ends in {MESSAGES.path}"
+                "Anthropic's OpenAI-compatible API ignores [[--reasoning-effort]]; "
+                f"leave it out, or give an address that ends in {MESSAGES.path}"
             )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from halo_forge.errors import ModelError, option_of
+from halo_forge.errors import ModelError
 from halo_forge.models.base import LLAMACPP_NAMES, LLAMACPP_SAMPLER_ORDER, SamplingSettings
 from halo_forge.models.controls import CONTROLS, Backend
 from halo_forge.models.decoding import negligible_tokens
@@ -68,7 +68,7 @@ def control_fields(model: ServedModel, name: str, value: float) -> JSONObject:
     """The fields for one of the `CONTROLS`, in any API but Ollama's own."""
     if model.kind is OLLAMA and Backend.OLLAMA_V1 not in CONTROLS[name].backends:
         raise ModelError(
-            f"Ollama ignores {option_of(name)} at /v1, and its own interface (/api) cannot be reached; "
+            f"Ollama ignores [[--{name}]] at /v1, and its own interface (/api) cannot be reached; "
             "leave it out, or give the address of Ollama itself"
         )
     if model.kind is LLAMACPP:

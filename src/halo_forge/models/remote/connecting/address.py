@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 from halo_forge._util.readers.files import Source, open_file, read_text
 from halo_forge._util.secrets import PLACEHOLDER, secrets_in, without_url_secrets
+from halo_forge.advice import say
 from halo_forge.errors import ModelError
 from halo_forge.host import local_path
 from halo_forge.models.base import is_url
@@ -23,7 +24,7 @@ from halo_forge.models.remote.services import NO_RULES, SERVICES, Rules, Service
 
 BASE_URL, API_KEY = "OPENAI_BASE_URL", "OPENAI_API_KEY"
 EXAMPLE = "http://localhost:8000/v1"
-_KEY_HEADER = "--header 'Authorization=Bearer $MY_KEY'"
+_KEY_HEADER = say("[[--header 'Authorization=Bearer $MY_KEY']]")
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
 _API_PATHS = ("/chat/completions", "/responses", "/messages")
 
@@ -87,9 +88,9 @@ class Address:
     def key_advice(self) -> str:
         """How to give the server a key, or another one."""
         if not self.key_variables:
-            return f"give it a key with {_KEY_HEADER}"
+            return say("give it a key with ", _KEY_HEADER)
         variable = self.key_variable(os.environ) or self.key_variables[0]
-        return f"set {variable} to a valid key for it, or give one with --header"
+        return say(f"set {variable} to a valid key for it, or give one with [[--header]]")
 
     def key_variable(self, environment: Mapping[str, str]) -> str | None:
         return next((name for name in self.key_variables if environment.get(name, "").strip()), None)
@@ -132,7 +133,7 @@ def as_short_name(model: str, environment: Mapping[str, str]) -> str:
 
 def parse_address(model: str, environment: Mapping[str, str], engine: str | None = None) -> Address:
     if is_url(model):
-        address = _parse_url(model, "--model")
+        address = _parse_url(model, say("[[--model]]"))
         with suppress(ModelError):  # the variable is not set, or not to a URL
             named = _parse_url(environment.get(BASE_URL, ""), BASE_URL)
             address = replace(address, is_base_url=named.base == address.base)
@@ -143,9 +144,9 @@ def parse_address(model: str, environment: Mapping[str, str], engine: str | None
 
     base = environment.get(BASE_URL, "")
     if not is_url(base):
-        raise ModelError(f"which server has '{model}'? Set {BASE_URL}, or give it: --model {EXAMPLE}#{model}")
+        raise ModelError(f"which server has '{model}'? Set {BASE_URL}, or give it: [[--model {EXAMPLE}#{model}]]")
     if not model:
-        raise ModelError(f"--model is empty; give the name of a model that {BASE_URL} has")
+        raise ModelError(f"[[--model]] is empty; give the name of a model that {BASE_URL} has")
     return replace(_parse_url(base, BASE_URL), model=model, is_base_url=True)
 
 
@@ -155,7 +156,7 @@ def parse_addresses(model: str, environment: Mapping[str, str], engine: str | No
     If the addresses contain only one model name (``#MODEL``), that name applies to all of them.
     """
     is_url_list = is_url(model) or model.startswith("@")
-    texts = read_urls(model, "--model") if is_url_list else [model]
+    texts = read_urls(model, say("[[--model]]")) if is_url_list else [model]
     addresses = tuple(dict.fromkeys(parse_address(text, environment, engine) for text in texts))
     names = {address.model for address in addresses} - {None}
     if len(names) != 1:
@@ -168,7 +169,7 @@ def read_urls(value: str, option: str) -> list[str]:
     """The URLs in ``URL,URL,…``, or in ``@FILE`` with one on each line."""
     format_hint = "write for example http://localhost:8000"
     if value.startswith("@"):
-        source = Source(f"{option} {value}", ModelError)
+        source = Source(say(option, f" {value}"), ModelError)
         path = os.path.expanduser(local_path(value.removeprefix("@")))  # a shell does not expand @~/servers.txt
         with open_file(path, source, wanted="a file with a server's address on each line", extension=".txt") as stream:
             urls = [line.strip() for line in read_text(stream, source).splitlines()]
@@ -196,13 +197,13 @@ def _parse_url(url: str, origin: str) -> Address:
     except ValueError:
         host, has_port, parts = None, False, urlsplit("")
     if "api-version=" in parts.query:
-        raise ModelError(f"{origin}: Azure's dated API; give https://NAME.openai.azure.com/openai/v1#DEPLOYMENT")
+        raise ModelError(origin, ": Azure's dated API; give https://NAME.openai.azure.com/openai/v1#DEPLOYMENT")
     if "@" in parts.netloc or parts.query:
-        raise ModelError(f"{origin}: leave user, password and query out of the URL; give a key with {_KEY_HEADER}")
+        raise ModelError(origin, ": leave user, password and query out of the URL; give a key with ", _KEY_HEADER)
     if hidden := PLACEHOLDER.search(parts.path):
-        raise ModelError(f"{origin}: {hidden[0]} stands for a secret in the URL; put that in its place")
+        raise ModelError(origin, f": {hidden[0]} stands for a secret in the URL; put that in its place")
     if not host or not is_url(url) or (not has_port and parts.netloc.endswith(":")) or " " in parts.netloc:
-        raise ModelError(f"{origin}: not a valid server URL; write for example {EXAMPLE}")
+        raise ModelError(origin, f": not a valid server URL; write for example {EXAMPLE}")
     path = parts.path.rstrip("/") or "/v1"  # the default path of OpenAI-compatible servers
     api_path = next(filter(path.endswith, _API_PATHS), "")
     base = f"{parts.scheme}://{parts.netloc}{path.removesuffix(api_path)}"

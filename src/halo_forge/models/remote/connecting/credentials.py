@@ -66,9 +66,9 @@ def parse_headers(given: object) -> dict[str, str]:
     for text in given if isinstance(given, Iterable) and not isinstance(given, str) else [given]:
         name, equals, value = str(text).partition("=")
         if not equals or not _NAME.fullmatch(name):
-            raise UserError(f"--header: {_FORM} (what you gave is not shown here)")
+            raise UserError(f"[[--header]]: {_FORM} (what you gave is not shown here)")
         if name.lower() in _OWN_HEADERS:
-            raise UserError(f"--header {name}: halo-forge sets that header; leave it out")
+            raise UserError(f"[[--header {name}]]: halo-forge sets that header; leave it out")
         headers[name] = value.strip()
     return headers
 
@@ -93,11 +93,13 @@ def without_field_secret(assignment: str) -> str:
 
 def _value_of(name: str, value: str, environment: Mapping[str, str]) -> str:
     if ":" in name:
-        raise ModelError(f"--header {name}: a model's number is only for benchmark decide; leave it out")
+        raise ModelError(f"[[--header {name}]]: a model's number is only for benchmark decide; leave it out")
     if (found := _FROM_VARIABLE.fullmatch(value)) is not None:
         if not (content := environment.get(found["variable"], "").strip()):
-            raise ModelError(f"--header {name}: the variable {found['variable']} is not set; export it")
+            raise ModelError(f"[[--header {name}]]: the variable {found['variable']} is not set; export it")
         value = (found["scheme"] or "") + content
     if not (value.isascii() and value.isprintable()):
-        raise ModelError(f"--header {name}: its value has characters that a header cannot have (it is not shown here)")
+        raise ModelError(
+            f"[[--header {name}]]: its value has characters that a header cannot have (it is not shown here)"
+        )
     return value

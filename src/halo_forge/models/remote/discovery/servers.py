@@ -75,8 +75,9 @@ def settings_for_server(settings: SamplingSettings, style: PromptStyle, model: S
         return settings
     if protocol.without_prefill is None:
         raise ModelError(
-            f"--protocol {protocol.name} prefills the model's answer, and only vLLM, SGLang and llama-server are known "
-            f"to continue it (the kind of this server: {model.kind.name}); use one of them, or leave --protocol out"
+            f"[[--protocol {protocol.name}]] prefills the model's answer, and only vLLM, SGLang and llama-server are "
+            f"known to continue it (the kind of this server: {model.kind.name}); "
+            "use one of them, or leave [[--protocol]] out"
         )
     _log.warning(
         "this server may not continue a prefilled answer, so it gets the alternative prompt of %s", protocol.harness
@@ -129,7 +130,7 @@ async def find_served_model(
     except RequestRejected as rejected:
         if rejected.status == HTTPStatus.BAD_REQUEST and rejected.message == list_refusal:  # as for a wrong key
             what = f"the server at {address.base} refuses even the list of its models: {rejected.message}"
-            raise ModelError(f"{what}; {address.key_advice}") from rejected
+            raise ModelError(f"{what}; ", address.key_advice) from rejected
         # A 400 or 422 that does not name the model is about another field, which real requests will adapt.
         is_wrong_name = rejected.status not in (400, 422) or name in rejected.message
         if is_wrong_name and not rejected.asks_for_responses_api:
@@ -329,14 +330,14 @@ async def _get_props(client: ServerClient, model: str | None) -> JSONObject:
 def unreachable_error(error: EngineError, address: Address) -> ModelError:
     """The error for a server that does not answer, with advice."""
     if isinstance(error.__cause__, ProxyFailed):
-        return ModelError(f"{error}; correct that variable, or add the server to NO_PROXY")
+        return ModelError(error, "; correct that variable, or add the server to NO_PROXY")
 
     service = address.local_service or next((one for one in LOCAL_SERVICES if one.url({}) == address.base), None)
     if service is not None:
         what = f"{service.title} does not answer at {address.server} ({error.__cause__})"
         return ModelError(f"{what}; to start it, run: {service.start_command}")
     advice = "check your network" if address.provider else "start the server, or correct its address"
-    return ModelError(f"{error}; {advice}")
+    return ModelError(error, f"; {advice}")
 
 
 def rejection_error(
@@ -355,7 +356,7 @@ def rejection_error(
         advice = "add credit to your account there"
     else:
         advice = "change what it does not take"
-    return ModelError(f"the server at {base} refuses: {rejected.message}; {advice}")
+    return ModelError(f"the server at {base} refuses: {rejected.message}; ", advice)
 
 
 async def list_models(client: ServerClient) -> list[JSONObject]:
@@ -401,7 +402,7 @@ def _only_model(cards: Sequence[JSONObject], address: Address) -> str:
             f"the server at {address.base} has no model; load one, or name it: {address.with_model('NAME')}"
         )
     example = address.with_model(cards[0]["id"])
-    raise ModelError(f"the server at {address.base} has {_names(cards)}; name one: --model {example}")
+    raise ModelError(f"the server at {address.base} has {_names(cards)}; name one: [[--model {example}]]")
 
 
 def _no_model_error(rejected: RequestRejected, address: Address, model: str, cards: Sequence[JSONObject]) -> ModelError:

@@ -12,6 +12,7 @@ import logging
 import os
 import re
 
+from halo_forge.advice import say
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.messages import as_object
 from halo_forge.models.remote.apis.request_format import RequestFormat
@@ -27,7 +28,7 @@ _STEP = 2048  # each context that is tried loads the model again
 _DEFAULT_CONTEXTS = (2048, 4096, 32_768)  # by Ollama's version, and by the memory of the GPUs
 _PROMPT_TOKENS = 4096  # the same for all problems, because Ollama loads a model again for each other context
 _FIRST_ANSWER_TOKENS = 2 * USUAL_ANSWER_TOKENS  # the least room that a prompt has to leave
-_HOW_TO_CHOOSE = "--request-field 'options={\"num_ctx\": N}' sets another"
+_HOW_TO_CHOOSE = say("[[--request-field 'options={\"num_ctx\": N}']] sets another")
 _OWN_CONTEXT = re.compile(r"^num_ctx\s", re.MULTILINE)  # among the parameters of a Modelfile
 
 

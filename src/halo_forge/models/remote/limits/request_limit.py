@@ -15,6 +15,7 @@ import time
 from dataclasses import replace
 from http import HTTPStatus
 
+from halo_forge.advice import say
 from halo_forge.errors import GenerationStopped
 from halo_forge.models.messages import Request
 from halo_forge.models.remote.apis.reply import Choice
@@ -97,7 +98,9 @@ class RequestLimit:
         server.own_cuts.add(choice.usage)
         choice = replace(choice, is_capped=True, had_no_limit=True)
         if self.value() is not None:
-            server.say_once("cuts an answer without a token limit, so it gets one; a lower --max-tokens may be faster")
+            server.say_once(
+                say("cuts an answer without a token limit, so it gets one; a lower [[--max-tokens]] may be faster")
+            )
             await self._test_whole_limit()
         if server.is_guess and self._highest() <= tokens + SLACK_TOKENS:
             return await self._cut_at_bound(choice, max(tokens, self._highest()))
@@ -198,8 +201,8 @@ class RequestLimit:
         if books and not self.server.books:
             self.server.books = True
             self.server.revision += 1
-            gets_none = ", so it gets none; --max-tokens sends one"
-            effect = "; a lower --max-tokens may be faster" if self.value() else gets_none
+            gets_none = say(", so it gets none; [[--max-tokens]] sends one")
+            effect = say("; a lower [[--max-tokens]] may be faster") if self.value() else gets_none
             self.server.say_once("throttles high token limits%s", effect)
 
     def _limit_to_test(self) -> int | None:

@@ -8,6 +8,7 @@ import venv
 from functools import partial
 from pathlib import Path
 
+from halo_forge.advice import say
 from halo_forge.errors import UserError, convert_errors, first_few, quote_path
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.dependencies.indexes import without_values
@@ -23,7 +24,7 @@ def named_environment(location: str, *, with_pytest: bool = False) -> str:
     """The environment that ``--python`` stands for: `location` itself, unless that is a requirements file."""
     if not location.endswith((".txt", ".in")) or os.path.isdir(location):
         return location
-    with convert_errors(DependencyError, to=UserError, prefix=f"--python {quote_path(location)}"):
+    with convert_errors(DependencyError, to=UserError, prefix=say(f"[[--python {quote_path(location)}]]")):
         file = Path(location).absolute()
         return str(make_environment(requirements_in(file), file.parent, with_pytest=with_pytest, needs_all=True)[0])
 

@@ -60,7 +60,7 @@ class Describer:
         engine = open_engine(EngineRequest(download_model(source, listener, cancel), _SETTINGS, _MAX_PROMPT_CHARS))
         if not hasattr(engine, "reply"):
             engine.close()
-            raise ModelError(f"--describe needs a chat model, and {source.name} is none; name a model or a server")
+            raise ModelError(f"[[--describe]] needs a chat model, and {source.name} is none; name a model or a server")
         self._engine, self._cancel = cast("Engine", engine), cancel
         self._lock = threading.Lock()
         self.name = self._engine.info.name
@@ -111,7 +111,7 @@ class Describer:
         stop_if_cancelled(self._cancel)
         if replies[0].finish_reason in (FinishReason.ERROR, FinishReason.REFUSED):
             reason = replies[0].error or replies[0].refusal
-            raise ModelError(f"{self.name} gave no description of {name}: {reason}; {HOW_TO_RESUME}")
+            raise ModelError(f"{self.name} gave no description of {name}: {reason}; ", HOW_TO_RESUME)
         return replies[0]
 
 

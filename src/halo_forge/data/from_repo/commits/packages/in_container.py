@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from halo_forge._util.image_parts import require_parts
+from halo_forge.advice import say
 from halo_forge.data.from_repo.commits.log import Log
 from halo_forge.data.from_repo.commits.packages.installing import download_packages, install_node_project, node_clients
 from halo_forge.data.from_repo.commits.runners.known import PYTEST
@@ -56,8 +57,10 @@ def with_newest_packages(request: SetRequest, log: Log, head: Tree, listener: Li
                 download_packages(name, head)
         except DependencyError as error:
             if len(ecosystems) + has_python == 1 and name in ("python", "node"):
-                raise DependencyError(f"--install: {error}") from None
-            listener(Note.warning(f"--install: {error}"))  # the tests of another language or module may still work
+                raise DependencyError("[[--install]]: ", error) from None
+            listener(
+                Note.warning(say("[[--install]]: ", error))
+            )  # the tests of another language or module may still work
     return request
 
 
@@ -70,4 +73,6 @@ def _with_environment(request: SetRequest, head: Tree, listener: Listener) -> Se
     path, remark = make_environment(requirements, request.root / directory, with_pytest=True, needs_all=False)
     if remark is not None:
         listener(Note(f"note: {remark}"))
-    return replace(request, python=None, other_python=FoundEnvironment(path, "which --install has made in the volume"))
+    return replace(
+        request, python=None, other_python=FoundEnvironment(path, say("which [[--install]] has made in the volume"))
+    )

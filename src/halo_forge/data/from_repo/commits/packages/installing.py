@@ -64,7 +64,9 @@ class Installer:
         has_python = any(factory.roots(head) for factory in factories)
         known = {"node"} if container_host() is None else {"node", *_DOWNLOADS}
         if not has_python and all(known.isdisjoint(factory.suites.runner.ecosystems) for factory in factories):
-            raise UserError("--install is for the packages of Python and Node, and these tests use neither; omit it")
+            raise UserError(
+                "[[--install]] is for the packages of Python and Node, and these tests use neither; omit it"
+            )
         if has_python:
             require_uv()
         self._log = log

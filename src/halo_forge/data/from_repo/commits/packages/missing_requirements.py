@@ -14,6 +14,7 @@ from importlib.metadata import distributions
 from pathlib import Path
 
 from halo_forge._util.text import NO_NETWORK
+from halo_forge.advice import say, say_all
 from halo_forge.data.from_repo.commits.change import is_documentation
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.runners import builds
@@ -82,29 +83,31 @@ def package_note(left_out: LeftOut, counts: Counter[str], *, installs: bool) -> 
     if left_out.package is not None:
         counts[left_out.package] += 1
         versions = left_out.detail.partition("\n")[0]
-        advice = "" if installs else "; --install gives such commits their own packages"
-        return f"note: the tests of {left_out.id} fail; {versions}{advice}" if counts[left_out.package] == 1 else None
+        advice = "" if installs else say("; [[--install]] gives such commits their own packages")
+        return (
+            say(f"note: the tests of {left_out.id} fail; {versions}", advice) if counts[left_out.package] == 1 else None
+        )
 
     names = missing_names(left_out.detail) if left_out.reason is Reason.TESTS_DO_NOT_RUN else set()
     counts.update(names)
     if not (common := sorted(name for name in names if counts[name] == _COMMITS_BEFORE_NOTE)):
         return None
-    option = "" if installs else "add --install for the packages of Python and Node, "
-    advice = f"install it and repeat the command, {option}or leave the older commits out with --since"
-    return f"note: the tests of {_COMMITS_BEFORE_NOTE} commits need {quote(common[0])}, which is missing; {advice}"
+    option = "" if installs else say("add [[--install]] for the packages of Python and Node, ")
+    advice = say("install it and repeat the command, ", option, "or leave the older commits out with [[--since]]")
+    return say(f"note: the tests of {_COMMITS_BEFORE_NOTE} commits need {quote(common[0])}, which is missing; ", advice)
 
 
 def withheld_note(factory: ProjectFactory, files: CommitFiles) -> str:
     """A sentence that lists what the tests get in the user's shell but not in the sandbox."""
     other = "other " if factory.request.variables else ""
-    parts = [f"the {other}variables of your shell (--env NAME passes one)"]
+    parts = [say(f"the {other}variables of your shell ([[--env NAME]] passes one)")]
     if tracked := [path for path, why in files.omitted.items() if why == MAY_BE_SECRET]:
-        parts.append(f"{', '.join(map(quote_path, tracked))} (--keep-file PATH puts one into the set)")
+        parts.append(say(f"{', '.join(map(quote_path, tracked))} ([[--keep-file PATH]] puts one into the set)"))
     root, history = factory.request.root, factory.request.history
     settings = (file.name for file in sorted(root.glob(".env*")) if file.is_file())
     if untracked := [name for name in settings if name not in history.tracked]:
         parts.append(f"{', '.join(map(quote_path, untracked))}, which git does not track")
-    return f"the tests don't get {', or '.join(parts)}"
+    return say("the tests don't get ", say_all(", or ", parts))
 
 
 def _unpassed_variables(factory: ProjectFactory, output: str) -> list[str]:
@@ -120,8 +123,10 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
     missing_modules = sorted(missing_names(output))
     if _CONNECTION_ERROR.search(output):
         yield (
-            "the tests need a database or another server, and the sandbox can reach none, not even on this machine; "
-            "start PostgreSQL or Redis in it with --database, or choose other tests with --tests"
+            say(
+                "the tests need a database or another server, and the sandbox can reach none, not even on this "
+                "machine; start PostgreSQL or Redis in it with [[--database]], or choose other tests with [[--tests]]"
+            )
         )
     for path, why in files.omitted.items():
         if re.search(rf"(?<![\w-]){re.escape(Path(path).name)}(?![\w-])", output):
@@ -134,18 +139,20 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
     for path in dict.fromkeys(map(os.path.normpath, _PATH.findall(output))):
         is_installed = not {"node_modules", "site-packages", ".."}.isdisjoint(path.split("/"))
         if path not in files.tree.files and not is_installed and os.path.isfile(root / path) and result.first.built:
-            yield f"git does not track {quote_path(path)}, so no task has it; make it in a command of --test"
+            yield say(f"git does not track {quote_path(path)}, so no task has it; make it in a command of [[--test]]")
     if os.geteuid() == 0 and (denied := _PERMISSION_DENIED.search(output)):
         yield f"the sandbox of root runs as another user, and it says {denied[0]!r}; make the packages readable for all"
     if lacks_a_package(output):
         yield "the package manager's cache lacks a package, and nothing is downloaded; run the tests once in the clone"
     if NO_NETWORK.search(output):
-        yield "the tests use a network, and the sandbox has none; choose tests without one with --tests"
+        yield say("the tests use a network, and the sandbox has none; choose tests without one with [[--tests]]")
     for name in _unpassed_variables(factory, output):
-        yield f"the tests name the variable {name}, which they don't get; pass it with --env {name}"
+        yield say(f"the tests name the variable {name}, which they don't get; pass it with [[--env {name}]]")
     for name in missing_modules:
         if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:  # "jq: not found"
-            yield f"the sandbox does not show {quote_path(program)}; start it in --test, or install it below /usr"
+            yield say(
+                f"the sandbox does not show {quote_path(program)}; start it in [[--test]], or install it below /usr"
+            )
         else:
             where = "" if container_host() is None else " in the container (see halo-forge manual container)"
             yield f"{quote(name)} is missing; install the dependencies of the tests{where}"
@@ -163,7 +170,9 @@ def build_advice(factory: ProjectFactory, tree: Tree) -> str | None:
     if not (missing := builds.missing_build_requirements(tree, {**tools, **(python.packages or {})})):
         return None
     if container_host() is not None:
-        return f"building the project needs {', '.join(missing)}; give --python a requirements file that has these too"
+        return say(
+            f"building the project needs {', '.join(missing)}; give [[--python]] a requirements file that has these too"
+        )
     return f"building the project needs more in its environment, so run there: pip install {shlex.join(missing)}"
 
 

@@ -7,6 +7,7 @@ import re
 import shutil
 from dataclasses import dataclass, field
 
+from halo_forge.advice import say
 from halo_forge.data.from_repo.commits.runners import builds
 from halo_forge.data.from_repo.commits.runners.known import NODE_TEST, PYTEST, RUNNERS, Runner
 from halo_forge.data.from_repo.commits.runners.python_runner import python_runner
@@ -70,7 +71,7 @@ def detect_runners(request: SetRequest, tree: Tree) -> list[Runner]:
     runners = list(by_language.values())
     if not runners:
         known = ", ".join(runner.name for runner in RUNNERS.values())
-        raise UserError(f"{request.typed} has no tests of {known}; give the command that runs them with --test")
+        raise UserError(f"{request.typed} has no tests of {known}; give the command that runs them with [[--test]]")
     if PYTEST in runners and builds.extension_build(tree, ".") is not None and request.python is not None:
         runners.sort(key=lambda runner: runner is not PYTEST)  # pytest first: the others test its native library
     prefixes = tuple(f"{os.path.normpath(path)}/" for path in request.tests)
@@ -90,8 +91,10 @@ def _installed_runner(request: SetRequest, tree: Tree, runner: Runner) -> Runner
         raise UserError("the container has neither Maven nor your Maven packages; run this natively on Linux")
     needs_packages = runner.language is Language.JAVASCRIPT and runner.name != NODE_TEST
     if needs_packages and not any(ECOSYSTEMS["node"].locate(request.installed_in("node"), tree)):
-        advice = "install its packages, for example with npm ci" if container_host() is None else "add --install"
-        raise UserError(f"{request.typed} has no node_modules; {advice}")
+        advice = (
+            "install its packages, for example with npm ci" if container_host() is None else say("add [[--install]]")
+        )
+        raise UserError(f"{request.typed} has no node_modules; ", advice)
     return runner
 
 
@@ -109,5 +112,7 @@ def _reject_runner_in_parent(request: SetRequest) -> None:
     with_runner = (path for path in directories if any((path / program).exists() for program in programs))
     install_root = next(with_runner, request.root)
     if install_root != request.root and request.python is None:
-        advice = f"name that directory, and add --tests {quote_path(str(request.root.relative_to(install_root)))}"
-        raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(install_root))}; {advice}")
+        advice = say(
+            f"name that directory, and add [[--tests {quote_path(str(request.root.relative_to(install_root)))}]]"
+        )
+        raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(install_root))}; ", advice)

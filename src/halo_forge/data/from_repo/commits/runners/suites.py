@@ -69,7 +69,7 @@ class Suites:
         are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in head.files for path in self._selected_paths)
         if self._selected_paths and self.runner.selection is None and not are_crates:
             what = "only the directories of crates" if self.runner is _CARGO else f"no tests of {self.runner.name}"
-            raise UserError(f"--tests can select {what}; give the whole command with --test")
+            raise UserError(f"[[--tests]] can select {what}; give the whole command with [[--test]]")
 
     @property
     def build_directories(self) -> tuple[str, ...]:
