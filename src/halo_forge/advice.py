@@ -36,7 +36,8 @@ class Action(StrEnum):
     """The remedies that name no option, and still depend on the caller. They are written in double brackets too."""
 
     REPEAT = "run the same command"
-    LEAVE_OUT = "leave it out"  # the option that the message names
+    LEAVE_IT_OUT = "leave it out"  # the option that the message has named
+    LEAVE_OUT = "leave out"  # the options that follow
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,8 +72,10 @@ class Message(str):
         return say(other, self)
 
     def replace(self, old: str, new: str, /, count: SupportsIndex = -1) -> str:
-        """Replace a word or a path in the text between the options."""
-        return say(*(part.replace(old, new, count) if type(part) is str else part for part in self.parts))
+        """Like `str.replace`. The options are kept, unless the text of one changes."""
+        text = super().replace(old, new, count)
+        message = say(*(part.replace(old, new) if type(part) is str else part for part in self.parts))
+        return message if message == text else text
 
 
 def say(*pieces: object) -> str:
@@ -124,9 +127,20 @@ def with_advice_of(text: str, *sources: object) -> str:
     return say(*pieces, text)
 
 
+def plain(message: str) -> str:
+    """Only the text of a message. msgspec needs this as its ``enc_hook``, because it refuses subclasses of `str`."""
+    return str.__str__(message)
+
+
 def from_stored(text: str) -> str:
     """A message that was read from a file, such as the detail of a verdict. Files keep only the text of a message."""
     return text if isinstance(text, Message) else say(*_split(text, _STORED_OPTION))
+
+
+def without_ending(message: str, ending: str) -> str:
+    """Like ``message.removesuffix(ending)``, for an `ending` that `say` has appended."""
+    parts, last = tuple(_parts_of(message)), tuple(_parts_of(ending))
+    return say(*parts[: -len(last)]) if parts[-len(last) :] == last else message
 
 
 def advice_in(text: str) -> Iterator[Option | Action]:
@@ -145,7 +159,7 @@ class Wording:
     names: Container[str]
 
     def has(self, option: Option) -> bool:
-        return option.name in self.names or option.name.removeprefix("no_") in self.names
+        return option.name.removeprefix("no_") in self.names
 
     def word(self, part: Option | Action) -> Part:
         return part

@@ -20,6 +20,7 @@ from rich.text import Text
 from halo_forge._util.processes.signals import ignore_further_hangups
 from halo_forge._util.secrets import without_url_secrets
 from halo_forge.cli import STOPPED
+from halo_forge.cli.wording import CURRENT_WORDING
 from halo_forge.host import program, shell_join
 from halo_forge.models.remote.connecting.credentials import without_field_secret, without_secret
 from halo_forge.report.content.plan_text import full_text, to_json
@@ -27,7 +28,7 @@ from halo_forge.report.terminal.console import TextConsole, next_step, wrapped
 from halo_forge.report.terminal.progress import Display
 from halo_forge.store.lines import encode_document
 from halo_forge.types import JSONObject
-from halo_forge.types.events import WARNING_LABEL, Listener
+from halo_forge.types.events import WARNING_LABEL, Listener, with_wording
 from halo_forge.types.plan import DryRun
 
 _STDERR = 2
@@ -161,9 +162,14 @@ def stoppable() -> Iterator[threading.Event]:
             signal.signal(number, handler)
 
 
+def for_command(listener: Listener) -> Listener:
+    """Wrap `listener` to get only the remedies that the running command has."""
+    return listener if (wording := CURRENT_WORDING.get()) is None else with_wording(listener, wording)
+
+
 def with_progress[*Arguments, Value](
     work: Callable[[*Arguments, Listener, threading.Event], Value], *arguments: *Arguments
 ) -> Value:
     """Call ``work(*arguments, listener, cancel)``, show its events, and let Ctrl-C stop it."""
     with stoppable() as cancel, Display(err()) as display:
-        return work(*arguments, display, cancel)
+        return work(*arguments, for_command(display), cancel)

@@ -19,9 +19,11 @@ from typing import Annotated, Any, ClassVar, NamedTuple, dataclass_transform, ge
 import typer
 from typer.core import TyperCommand
 
+from halo_forge.advice import Wording
 from halo_forge.cli import container
 from halo_forge.cli.other_names import with_our_names
 from halo_forge.cli.roles import roles_of
+from halo_forge.cli.wording import as_current_command
 from halo_forge.errors import require_linux
 from halo_forge.host import with_line_continuations
 
@@ -128,7 +130,9 @@ def _build_command(name: str, command: Command) -> Any:
             option = ctx.find_root().params.get("container") or ctx.params["container"]
             needs_linux = command.needs_linux or (command.fills_cache and container.has_engine())
             if command.is_native or not container.is_wanted(option, needs_linux=needs_linux):
-                return super().invoke(ctx)
+                names = {name.lstrip("-").replace("-", "_") for parameter in self.params for name in parameter.opts}
+                with as_current_command(Wording(names)):
+                    return super().invoke(ctx)
             raise typer.Exit(_run_in_container(command, options, ctx, is_explicit=bool(option)))
 
         def format_options(self, ctx: Any, formatter: Any) -> None:

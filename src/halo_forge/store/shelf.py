@@ -17,6 +17,7 @@ from itertools import chain
 
 import msgspec
 
+from halo_forge.advice import plain
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import (
@@ -209,6 +210,6 @@ def _read(files: RunFiles) -> Iterator[_Shelved]:
 
 
 def _write(files: RunFiles, lines: Iterable[_Shelved]) -> None:
-    disk.atomic_write(files.shelf, (encode_line(msgspec.to_builtins(line)) for line in lines))
+    disk.atomic_write(files.shelf, (encode_line(msgspec.to_builtins(line, enc_hook=plain)) for line in lines))
     if not disk.has_content(files.shelf):
         disk.remove(files.shelf)

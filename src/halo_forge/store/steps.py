@@ -14,6 +14,7 @@ from pathlib import Path
 
 import msgspec
 
+from halo_forge.advice import plain
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_as, decode_lines, encode_line, intact_lines
 from halo_forge.types import Anomaly, Problem, SampleKey
@@ -88,7 +89,7 @@ class StepLog:
             self._append(StepLine(*key, problem_hash, number, step))
 
     def _append(self, stored: StepLine) -> None:
-        line = encode_line(msgspec.to_builtins(stored))
+        line = encode_line(msgspec.to_builtins(stored, enc_hook=plain))
         with self._lock:
             if not self._is_closed:  # a cancelled episode may outlive the run
                 self._appender.append(line)

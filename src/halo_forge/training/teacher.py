@@ -14,7 +14,7 @@ from typing import Any
 
 from halo_forge._util.secrets import without_field_secrets, without_url_secrets
 from halo_forge.advice import Action, Option, Part, Wording, advice_in, say
-from halo_forge.errors import ModelError, UserError, did_you_mean
+from halo_forge.errors import ModelError, UserError, did_you_mean, option_of
 from halo_forge.models.controls import CONTROLS
 from halo_forge.models.hardware.cards import GpuChoice
 from halo_forge.models.registry import TORCH_ENGINES, EngineRequest, check_request
@@ -44,7 +44,7 @@ class _TeacherWording(Wording):
 
     def has(self, option: Option) -> bool:
         # The student may have chosen chat prompts, so there is no such option to leave out.
-        return option.name != "sampling" and option != Option("prompt_style", "chat")
+        return option.name not in ("sampling", "model_name") and option != Option("prompt_style", "chat")
 
     def word(self, part: Option | Action) -> Part:
         if isinstance(part, Action):
@@ -56,7 +56,9 @@ class _TeacherWording(Wording):
     def of(self, text: str) -> str:
         named = list(advice_in(text))
         inherited = [part.name for part in named if isinstance(part, Option) and part.name in _SAMPLING]
-        if Action.LEAVE_OUT in named and inherited:  # otherwise it gets the student's value
+        if inherited and {Action.LEAVE_OUT, Action.LEAVE_IT_OUT}.intersection(
+            named
+        ):  # otherwise it gets the student's value
             text += say(" (with an empty value: ", Option(inherited[0], ""), ")")
         return super().of(text)
 
@@ -133,7 +135,8 @@ class Teacher:
             require_server(settings, source.engine)
         except ModelError as error:
             reason = TEACHER.of(str(error))
-            raise ModelError("" if reason.startswith("--teacher") else "[[--teacher]]: ", reason) from None
+            label = option_of("teacher")
+            raise ModelError("" if reason.startswith(label) else label + ": ", reason) from None
 
     def checked_key_variables(self) -> tuple[str, ...]:
         """The variables of its keys. This is no part of `check`, because a teacher that is done needs no key."""

@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from halo_forge.advice import plain
 from halo_forge.types import Problem
 
 FACTS = "_facts"  # the attribute of a prepared problem: the encoded value of each function, by its name
@@ -29,7 +30,7 @@ def remembered[T](kind: Any) -> Callable[[Callable[[Problem], T]], Callable[[Pro
                 return derive(problem)
             value: T = msgspec.msgpack.decode(facts[name], type=kind) if name in facts else derive(problem)
             if name not in facts:
-                facts[name] = msgspec.msgpack.encode(value)
+                facts[name] = msgspec.msgpack.encode(value, enc_hook=plain)
             return value
 
         return recall

@@ -16,6 +16,7 @@ from halo_forge.cli.terminal import (
     as_suite_command,
     changed_command,
     err,
+    for_command,
     note,
     out,
     print_plan,
@@ -97,7 +98,7 @@ def _update(before: Result, settings: Mapping[str, Any]) -> int:
         within(quote_path(before.path)),
     ):
         hint = f"run the same command{', without --rejudge,' if spec.rejudge else ''} to resume"
-        after = execute(spec, display, cancel, hint=hint)
+        after = execute(spec, for_command(display), cancel, hint=hint)
 
     old, new = (format_percent(result.rates.get("pass@1", NO_ESTIMATE)) for result in (before, after))
     rest = ", and not complete" if after.missing and not after.is_done else ""
@@ -130,7 +131,7 @@ def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
     )
     hint = HOW_TO_RESUME + ("; leave out --rejudge too, to keep the new verdicts" if spec.rejudge else "")
     with stoppable() as cancel, Display(err(), show) as display:
-        result = execute(spec, display, cancel, hint=hint)
+        result = execute(spec, for_command(display), cancel, hint=hint)
         explain_missing_figures(options.context, result.hardware)
         return _exit_status(result)
 

@@ -33,7 +33,7 @@ _END_TIMEOUT_S = 1  # for open requests, once the server is told to stop
 class _CommandLineEnvironment(Environment):
     """An environment whose errors name options, because its settings come from the command line."""
 
-    _KEYWORDS: ClassVar = Wording(())
+    _KEYWORDS: ClassVar = Wording(ServeOptions.__dataclass_fields__)
 
 
 def run_server(options: ServeOptions) -> int:

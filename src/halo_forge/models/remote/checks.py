@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 import re
 
-from halo_forge.advice import say
+from halo_forge.advice import offer, say
 from halo_forge.errors import ModelError
 from halo_forge.host import shell_join
 from halo_forge.models.base import SamplingSettings
@@ -93,8 +93,8 @@ class AnswerChecks:
         if is_known or not is_other_model(model.name, name, answers_any_name=model.answers_any_name):
             return None
         return ModelError(
-            f"the server at {self._base} answers with {name}, not with {model.name}; load the model that you mean, or "
-            f"add {shell_join([say('[[--model-name]]'), short_name(name)])} if both names are one model"
+            f"the server at {self._base} answers with {name}, not with {model.name}; load the model that you mean",
+            offer(f", or add [[--model-name {shell_join([short_name(name)])}]] if both names are one model"),
         )
 
     def _is_prompt_cut(self, choice: Choice, prompt: str) -> bool:
@@ -156,7 +156,7 @@ class AnswerChecks:
         return ModelError(
             f"the server at {self._base} ignores ",
             option,
-            f": {self._model.name} {effect}{refusal}; leave it out, ",
+            f": {self._model.name} {effect}{refusal}; [[leave it out]], ",
             effort,
             "or send the server's own switch with [[--request-field]]",
         )

@@ -17,7 +17,7 @@ from datetime import date
 from importlib import resources
 
 from halo_forge._util.readers.files import Record, Source
-from halo_forge.advice import say
+from halo_forge.advice import say, say_all
 from halo_forge.problems.base import ProblemSet, build_set
 from halo_forge.problems.selection import Selection
 from halo_forge.problems.sets import livecodebench
@@ -81,13 +81,13 @@ def _wider_release(name: str, selection: Selection) -> str | None:
         return None
 
     number = last if lacks_earlier else len(every)  # a card's "v5" means the whole fifth release, and no later one
-    dates = {"--since": selection.since, "--until": selection.until}
-    options = " ".join(f"{option} {day}" for option, day in dates.items() if day is not None)
+    dates = {"since": selection.since, "until": selection.until}
+    options = say_all(" ", (say(f"[[--{option} {day}]]") for option, day in dates.items() if day is not None))
     counts = (
         f"{name} has {count} problems of these dates, and release_v{number} has {_count(every[:number], selection)}"
     )
     unless = f"unless your card says v{last}" if count and not lacks_earlier else "for those"
-    return say(f"{counts}; {unless}, give [[--prompts {NAME}:release_v{number}]] {options}")
+    return say(f"{counts}; {unless}, give [[--prompts {NAME}:release_v{number}]] ", options)
 
 
 def _records(release: HubSet, needed: list[str], source: Source, selection: Selection) -> Iterator[Record | None]:

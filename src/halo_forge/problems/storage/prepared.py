@@ -27,6 +27,7 @@ from halo_forge._util.caching import cache
 from halo_forge._util.caching.facts import FACTS
 from halo_forge._util.counting import counted
 from halo_forge._util.speedups import speedups_enabled
+from halo_forge.advice import plain
 from halo_forge.errors import JudgeError
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.selection import Selection
@@ -225,7 +226,7 @@ def _store(problems: ProblemSet, origin: _Origin, directory: Path) -> None:
 
     values = {name: getattr(problems, name) for name in set_type.__struct_fields__}
     values["problems"] = list(map(stored, counted(problems.problems, "caching problems")))
-    _write(directory / _SET_FILE, msgspec.msgpack.encode(set_type(**values)))
+    _write(directory / _SET_FILE, msgspec.msgpack.encode(set_type(**values), enc_hook=plain))
     _write(directory / _ORIGIN_FILE, msgspec.msgpack.encode(origin))
 
 

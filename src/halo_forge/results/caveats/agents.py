@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator
 
-from halo_forge.advice import say
+from halo_forge.advice import offer, say
 from halo_forge.errors import pluralise
 from halo_forge.results.caveats.base import Check, Judged, JudgedRun, listed_ids
 from halo_forge.results.caveats.limits import PromptTooLong, more_tokens_advice
@@ -61,10 +61,9 @@ class EpisodesCutShort(Check):
 def _context_advice(run: JudgedRun, final_endings: Container[Ending | None]) -> str:
     if Ending.CONTEXT_FULL in final_endings:
         return say("a longer context needs a new [[--output]]")
-    option = (
-        say(" with [[--retry-refused]]") if run.result.tokens.context is None else ""
-    )  # nothing shows that it is longer
-    return say("with a longer context, the same benchmark run", option, " continues such episodes")
+    # Without a known context, nothing shows that it is longer.
+    option = say(" with [[--retry-refused]]") if run.result.tokens.context is None else ""
+    return offer("with a longer context, the same benchmark run", option, " continues such episodes")
 
 
 def _cost_advice(final_endings: Container[Ending | None]) -> str:

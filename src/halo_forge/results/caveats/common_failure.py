@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from halo_forge.advice import say
+from halo_forge.advice import Option, advice_in, say
 from halo_forge.answers.extract import with_answer_language
 from halo_forge.results.causes.naming import WRONG_VALUE, is_only_outcome, without_names
 from halo_forge.results.caveats.answer_faults import is_code_cut
@@ -21,7 +20,7 @@ _MIN_SHARE = 0.9  # fraction of the judged samples that must fail for the same r
 _MIN_SAMPLES = 3
 _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before this limit is reached
 _SCRIPTS = tuple(language for language in Language if language.info.is_interpreted)
-_GENERATION_SETTING = re.compile(r"--prompt-style|--stop|--agent-format|max[-_]tokens")  # not in `benchmark score`
+_GENERATION_OPTIONS = tuple(map(Option, ("prompt_style", "stop", "agent_format", "max_tokens")))  # `score` lacks them
 
 
 @dataclass(slots=True)
@@ -54,7 +53,7 @@ class FailureReasons:
             return None
         advice = max(sorted(self._advice[key]), key=self._advice[key].__getitem__)  # that for most of the samples
         reason = self._wording[key]
-        if not has_options and _GENERATION_SETTING.search(advice):
+        if not has_options and ("max_tokens" in advice or any(one in _GENERATION_OPTIONS for one in advice_in(advice))):
             advice = "read some answers, and check the prompts and settings with which they were generated"
         return CommonFailure(samples=top.samples, problems=len(top.problems), reason=reason, advice=advice)
 

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from itertools import islice
 
-from halo_forge.advice import say
+from halo_forge.advice import offer, say
 from halo_forge.answers.extract import with_answer_language
 from halo_forge.errors import pluralise
 from halo_forge.results.caveats import answer_faults
@@ -68,10 +68,8 @@ class MissingLibrary(GroupedCheck[str]):
 
         listed = ", ".join(f"{name} ({affected.samples})" for name, affected in libraries[:MAX_LISTED])
         what = f"{run.share(self.affected)} lack a library or a compiler flag, and count as failed: {listed}"
-        advice = say(
-            "unless the model invented it, install it or name it in [[--compile-flags]], "
-            "and judge again with [[--rejudge]]"
-        )
+        advice = say("unless the model invented it, install it or name it in [[--compile-flags]], and ")
+        advice += offer("judge again with [[--rejudge]]", otherwise="start over with [[--fresh]]")
         yield self.affected.caveat("missing_library", what + (", …" if len(libraries) > MAX_LISTED else ""), advice)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from halo_forge.advice import say
+from halo_forge.advice import offer, say
 from halo_forge.errors import pluralise
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.remote.discovery.model_names import is_same_name
@@ -82,7 +82,7 @@ class OtherModel(GroupedCheck[str]):
         for name, affected in others[:MAX_LISTED]:
             what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {requested or run.result.model}"
             advice = say("load the model that you mean, and start over with [[--fresh]]")
-            advice += say(", or give this name as [[--model-name]] if both names are one model")
+            advice += offer(", or give this name as [[--model-name]] if both names are one model")
             yield affected.caveat("other_model", what, advice)
 
 

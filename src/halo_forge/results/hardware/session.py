@@ -13,6 +13,7 @@ from typing import Annotated, Protocol
 
 import msgspec
 
+from halo_forge.advice import plain
 from halo_forge.types import JSONObject
 
 _Finite = Annotated[float, msgspec.Meta(gt=-1e18, lt=1e18)]  # excludes infinities and NaN
@@ -156,7 +157,7 @@ class Session:
 
 def encode_session(session: Session) -> JSONObject:
     """The session as JSON."""
-    data = msgspec.to_builtins(session)
+    data = msgspec.to_builtins(session, enc_hook=plain)
     return {"session": data.pop("number"), **data}
 
 

@@ -207,7 +207,7 @@ def sample_results_output(spec: RunSpec, result: Path) -> Output:
     if os.path.isdir(file.parent):
         if not os.access(file.parent, os.W_OK):
             raise UserError(f"cannot write {file}; make its folder writable, or leave out [[--results-jsonl]]")
-        check_writable(file.parent, say(f"[[--results-jsonl]] {quote_path(str(file))}"), file.name)
+        check_writable(file.parent, say(f"[[--results-jsonl {quote_path(str(file))}]]"), file.name)
     return Output(file, _has_our_verdicts, say("[[--results-jsonl]]"), advice=say("leave out [[--results-jsonl]]"))
 
 

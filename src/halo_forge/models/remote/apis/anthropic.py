@@ -44,8 +44,9 @@ class Messages(Api):
     def control_fields(self, model: ServedModel, name: str, value: float) -> JSONObject:
         fields = super().control_fields(model, name, value)
         if Backend.MESSAGES not in CONTROLS[name].backends:
-            advice = f"leave it out, or end the address in {CHAT.path}"
-            raise ModelError(f"the Messages API has no [[--{name}]]; {advice}")
+            raise ModelError(
+                f"the Messages API has no [[--{name}]]; [[leave it out]], or end the address in {CHAT.path}"
+            )
         return fields
 
     def has_sent(self, event: JSONObject) -> bool:

@@ -69,7 +69,7 @@ def control_fields(model: ServedModel, name: str, value: float) -> JSONObject:
     if model.kind is OLLAMA and Backend.OLLAMA_V1 not in CONTROLS[name].backends:
         raise ModelError(
             f"Ollama ignores [[--{name}]] at /v1, and its own interface (/api) cannot be reached; "
-            "leave it out, or give the address of Ollama itself"
+            "[[leave it out]], or give the address of Ollama itself"
         )
     if model.kind is LLAMACPP:
         return {**llamacpp_control(model, name, value), "samplers": list(LLAMACPP_SAMPLER_ORDER)}

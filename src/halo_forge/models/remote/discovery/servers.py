@@ -19,6 +19,7 @@ from http import HTTPStatus
 from pathlib import Path
 from urllib.parse import quote
 
+from halo_forge.advice import say, say_all
 from halo_forge.errors import EngineError, ModelError, did_you_mean, first_few
 from halo_forge.host import shell_join
 from halo_forge.models.base import LLAMACPP_NAMES, OFF_VALUES, SamplingSettings
@@ -346,7 +347,7 @@ def rejection_error(
     """The error for a rejected request, with advice. `options` are the command-line options that caused it."""
     base = address.base
     if options:
-        advice = f"leave out {' or '.join(options)}"
+        advice = say("[[leave out]] ", say_all(" or ", options))
     elif rejected.status in _UNAUTHORIZED_STATUSES:
         advice = address.key_advice
         advice += "" if rejected.status == _NO_VALID_KEY else "; if the key is right, check its credit and its limits"
