@@ -138,9 +138,14 @@ def from_stored(text: str) -> str:
 
 
 def without_ending(message: str, ending: str) -> str:
-    """Like ``message.removesuffix(ending)``, for an `ending` that `say` has appended."""
-    parts, last = tuple(_parts_of(message)), tuple(_parts_of(ending))
-    return say(*parts[: -len(last)]) if parts[-len(last) :] == last else message
+    """Like ``message.removesuffix(ending)``, which would keep only the text."""
+    text, kept = message.removesuffix(ending), []
+    for part in _parts_of(message):
+        if not text.startswith(str(part)):
+            break
+        text = text.removeprefix(str(part))
+        kept.append(part)
+    return say(*kept, text)
 
 
 def advice_in(text: str) -> Iterator[Option | Action]:

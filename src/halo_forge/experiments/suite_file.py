@@ -364,7 +364,7 @@ def _parse_entries(
 def _add_entry(entries: _Entries, name: str, entry: dict[str, Any], advice: str = 'give name = "…"') -> None:
     for other in entries:
         if safe_name(other).casefold() == safe_name(name).casefold():
-            raise UserError(f"it would share its files with the earlier {quote(other)}; {advice}")
+            raise UserError(f"it would share its files with the earlier {quote(other)}; ", advice)
     entries[name] = entry
 
 

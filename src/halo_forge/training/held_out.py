@@ -27,7 +27,7 @@ _FEW = 0.2  # the largest share of a part that may be left out
 
 def refuse_test_set(option: str, name: str) -> None:
     if name in TRAINING_SETS:
-        raise UserError(f"{option} {name}: these problems only test; train on {TRAINING_SETS[name]}")
+        raise UserError(option, f" {name}: these problems only test; train on {TRAINING_SETS[name]}")
 
 
 def without_own_tests(

@@ -330,9 +330,9 @@ def check_figures(figures: TrainFigures) -> None:
 
 def memory_advice(job: Job, stage: str) -> str:
     """What to do if memory ran out in this stage of a job."""
-    options = ["--max-length"] if stage == TRAINING_STAGE and not job.trial else []
+    options = [say("[[--max-length]]")] if stage == TRAINING_STAGE and not job.trial else []
     if stage in (LOADING_STAGE, TRAINING_STAGE) and not job.settings.load_in_4bit and not why_not_4_bits(job.base):
-        options.append("--load-in-4bit")
+        options.append(say("[[--load-in-4bit]]"))
     if stage in (LOADING_STAGE, TRAINING_STAGE) and (cards := card_count()) > job.processes:
         options.append(say(f"[[--train-gpus {cards}]]"))
     return (

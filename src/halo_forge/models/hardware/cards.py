@@ -48,7 +48,7 @@ def chosen_count(
     if gpus == "all":
         return max(1, found)
     if gpus > found:
-        raise ModelError(f"{option} {gpus}: {finder} finds {pluralise(found, 'GPU')}; give fewer, or leave it out")
+        raise ModelError(option, f" {gpus}: {finder} finds {pluralise(found, 'GPU')}; give fewer, or leave it out")
     return gpus
 
 

@@ -11,7 +11,7 @@ import math
 from collections import Counter
 from dataclasses import dataclass, field
 
-from halo_forge.advice import say
+from halo_forge.advice import say, with_advice_of
 from halo_forge.models.messages import Prompt
 from halo_forge.models.remote.failures import Failure, is_throttling
 from halo_forge.models.remote.server_kinds import Overflow, ServedModel
@@ -130,7 +130,7 @@ class ServerLimits:
     def say_once(self, message: str, *values: object) -> None:
         if message not in self._said:
             self._said.add(message)
-            _log.warning("the server at %s %s", self.base, message % values)
+            _log.warning("the server at %s %s", self.base, with_advice_of(message % values, message, *values))
 
 
 def _total(usage: Usage) -> int:

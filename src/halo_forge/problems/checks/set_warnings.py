@@ -77,7 +77,7 @@ def findings_in(problems: Sequence[Problem]) -> Iterator[tuple[str, list[Problem
 
 def sentence(what: str, affected: Sequence[Problem], advice: str) -> str:
     ids = first_few([problem.id for problem in affected], _MAX_LISTED)
-    return f"in {pluralise(len(affected), 'problem')} ({ids}), {what}; {advice}"
+    return say(f"in {pluralise(len(affected), 'problem')} ({ids}), {what}; ", advice)
 
 
 @remembered(str)

@@ -147,7 +147,7 @@ def read_ids(file: str | Path | None, option: str = say("[[--only]]")) -> list[s
     """The problem ids in the file that `option` names, one on each line; ``None`` if there is no file."""
     if file is None:
         return None
-    source = Source(f"{option} {file}", ProblemFileError)
+    source = Source(say(option, f" {file}"), ProblemFileError)
     with open_file(str(file), source, wanted="a file with an id a line", extension=".txt") as stream:
         lines = read_text(stream, source).splitlines()
     return [line for line in lines if line.strip()]  # not stripped: an id may start with a space

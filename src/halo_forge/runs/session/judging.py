@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from halo_forge.advice import say
+from halo_forge.advice import from_stored, say
 from halo_forge.answers.extract import program_digest
 from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import EngineError, UserError
@@ -223,7 +223,7 @@ def open_judging(
     if problems.reading is not None and settings.policy.reviews_set_up:
         for line in problems.reading.lines(problems.name, problems.problems):
             listener(Note(line, kind=NoteKind.READING))
-    for line in problems.notes:
+    for line in map(from_stored, problems.notes):  # a set may come from the cache
         listener(Note(say("note: ", line)))
     with open_judge(config, cancel) as opened, contextlib.ExitStack() as stack:
         stack.callback(save_facts)

@@ -50,7 +50,7 @@ from halo_forge.types.events import Finished, Listener, Note, NoteKind, waiting
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
 
-_STOPPED_EARLY = "generating stopped early: "
+STOPPED_EARLY_NOTE = "generating stopped early: "
 _RETRY_ADVICE = say("the result is kept; [[run the same command]], without [[--fresh]], to log it")
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
 
@@ -122,9 +122,9 @@ def deliver(
         listener(Note(f"note: {origin}; {how_to_judge_again(result, ())}"))
     cause = None if failure is None else to_picklable_error(failure)  # the listener may be in another process
     if isinstance(failure, NeedsNewRun):
-        listener(Note(say(_STOPPED_EARLY, failure), kind=NoteKind.NEEDS_NEW_RUN, cause=cause))
+        listener(Note(say(STOPPED_EARLY_NOTE, failure), kind=NoteKind.NEEDS_NEW_RUN, cause=cause))
     elif failure is not None:
-        listener(Note(say(_STOPPED_EARLY, failure, "; ", advice), kind=NoteKind.STOPPED_EARLY, cause=cause))
+        listener(Note(say(STOPPED_EARLY_NOTE, failure, "; ", advice), kind=NoteKind.STOPPED_EARLY, cause=cause))
     if result.total_unscored:
         scope = result.scope({problem.id for problem in problems.problems})
         stored = read_tries(store.files, result.feedback, result.max_tries, scope.of(store.read_judged()))

@@ -87,7 +87,7 @@ def next_reply(engine: Engine, form: AgentFormat, question: str, steps: list[Ste
 def require_accepted(reply: Reply, engine: Engine, what: str, advice: str = _REFUSAL_ADVICE) -> Reply:
     """Return the reply. Raises `ModelError` if it is a refusal or an error; `what` names the tested feature."""
     if reply.refusal is not None:
-        raise ModelError(f"{engine.info.name} refuses a conversation with {what} ({reply.refusal}); {advice}")
+        raise ModelError(f"{engine.info.name} refuses a conversation with {what} ({reply.refusal}); ", advice)
     if reply.error is not None:
         raise ModelError(f"{engine.info.name} gave no answer after {what} ({reply.error}); check its server")
     return reply

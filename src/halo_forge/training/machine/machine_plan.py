@@ -154,6 +154,6 @@ def _remedies(memory: TrainingMemory, machine: Machine, ranks: int, length: int)
         return [say("with ", option, f", about {longest:,} tokens fit")] if longest > memory.longest_example() else []
 
     alone = effect(say(f"[[--train-gpus {cards}]]"), cards, memory.settings) + effect(
-        "--load-in-4bit", ranks, in_4_bits
+        say("[[--load-in-4bit]]"), ranks, in_4_bits
     )
     return alone or effect(say(f"[[--train-gpus {cards}]] [[--load-in-4bit]]"), cards, in_4_bits)

@@ -65,7 +65,9 @@ def why_nothing_was_kept(
     if Dropped.NOT_GOOD_ENOUGH in dropped:
         teacher = say("a [[--teacher]]") if plan.teacher is None else say("another [[--teacher]]")
         sampling = plan.drawn if plan.teacher is None else plan.teacher.settings
-        temperature = "--train-temperature" if plan.teacher is None else say("[[--teacher-option temperature]]")
+        temperature = (
+            say("[[--train-temperature]]") if plan.teacher is None else say("[[--teacher-option temperature]]")
+        )
         own_temperatures = {problem.sampling.temperature for problem in problems}  # they override the option
         is_greedy = sampling.temperature == 0 and None in own_temperatures
         more_answers = say("a ", temperature, " above 0") if is_greedy else say("more [[--train-samples]]")
@@ -82,7 +84,7 @@ def mostly_cut(candidates: Sequence[TrainingCandidate]) -> str | None:
 
 
 def higher_limit_advice(plan: Plan) -> str:
-    tokens = "--max-tokens" if plan.teacher is None else say("[[--teacher-option max-tokens]]")
+    tokens = say("[[--max-tokens]]") if plan.teacher is None else say("[[--teacher-option max-tokens]]")
     limit = say("[[--max-steps]] or ", tokens) if plan.settings.is_agent else tokens
     advice = say("start over ([[--fresh]]) with a higher ", limit, " (or max_tokens, if a problem has its own)")
     return say("if the model's context has room, ", advice)

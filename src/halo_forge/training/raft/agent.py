@@ -62,7 +62,7 @@ def check_agent_program(spec: RaftSettings, judging: Judging, output: Path, *, s
     solver = program_solver(run, ignore)
     if start and isinstance(solver, ProgramSolver):
         launcher = Launcher(solver.program, solver.installation, context=None)
-        with convert_errors(JudgeError, to=ToolchainError, prefix=f"{solver.program.option} could not be tried"):
+        with convert_errors(JudgeError, to=ToolchainError, prefix=say(solver.program.option, " could not be tried")):
             check_program(launcher, AgentWorkspaces(judging.tasks), ANSWER_TOKENS)
 
 

@@ -256,7 +256,7 @@ def _checked_problems(spec: _Spec, listener: Listener, cancel: threading.Event, 
         other = load_problems(name, key=spec.key, is_preview=dry_run)
         if _same_language(adapted := in_language_of(spec.verifier, other), problems):  # only then is --verifier used
             other = adapted
-        reject_infilling_problems(other.problems, "--also-test")
+        reject_infilling_problems(other.problems, say("[[--also-test]]"))
         settings = spec if _same_language(other, problems) else spec.model_copy(update=FOR_OTHER_LANGUAGE)
         judgeable = without_faults(checked(other, settings), say(f"[[--also-test {name}]]"), listener)
         if not judgeable:
@@ -400,7 +400,7 @@ def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool = Fals
     sets = [in_language_of(spec.verifier, main_set)]
     if train_prompts is not None:
         assert isinstance(spec, FullSpec)
-        train_only = read_ids(spec.train_only, "--train-only")
+        train_only = read_ids(spec.train_only, say("[[--train-only]]"))
         named = (train_only or ()) if stored is None else stored.train
         if name == "demo" and any(one.startswith(f"{FIRST_DEMO_TRAINING_SET}/") for one in named):
             train_prompts = str(spec.train_prompts or FIRST_DEMO_TRAINING_SET)
@@ -440,10 +440,10 @@ def _stored_run(spec: _Spec) -> StoredDefaults | None:
 
 def _separate_training_set(spec: _Spec) -> str | None:
     if isinstance(spec, RaftSpec):
-        refuse_test_set("--prompts", str(spec.prompts))
+        refuse_test_set(say("[[--prompts]]"), str(spec.prompts))
         return None
     if spec.train_prompts is not None:
-        refuse_test_set("--train-prompts", str(spec.train_prompts))
+        refuse_test_set(say("[[--train-prompts]]"), str(spec.train_prompts))
         return str(spec.train_prompts)
     default = TRAINING_SETS.get(str(spec.prompts))
     if default is None and spec.train_only is not None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import ClassVar
 
+from halo_forge.advice import say
 from halo_forge.models.base import SamplingSettings
 from halo_forge.runs.policy import RunPolicy
 from halo_forge.runs.spec import RunSpec
@@ -40,4 +41,4 @@ class ChatTestSpec(PhaseSpec, frozen=True):
     """A test in a training with ``--tries``. Even with one try, a base model gets that training's chat prompts."""
 
     def sampling_settings(self) -> SamplingSettings:
-        return replace(super().sampling_settings(), needs_chat="--tries")
+        return replace(super().sampling_settings(), needs_chat=say("[[--tries]]"))

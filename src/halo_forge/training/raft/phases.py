@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
-from halo_forge.advice import say, without_ending
+from halo_forge.advice import from_stored, say, without_ending
 from halo_forge.errors import (
     HOW_TO_RESUME,
     ChildHung,
@@ -44,6 +44,7 @@ from halo_forge.results.schema import ProblemCount, Result, TryCount
 from halo_forge.results.stages import stage_id
 from halo_forge.runs.child import TaskProcess
 from halo_forge.runs.from_model.learned import learned_at, record_learned
+from halo_forge.runs.session.publish import STOPPED_EARLY_NOTE
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, files
 from halo_forge.store.identity import started_run, stored_record
@@ -236,7 +237,7 @@ class Trainer:
         if out_of_memory and out_of_memory[0] in attempts:
             return attempts[out_of_memory[0]]
         if errors or status:
-            raise TrainingError(errors[0] if errors else _exit_message(job, status, stages[-1], log_path))
+            raise TrainingError(from_stored(errors[0]) if errors else _exit_message(job, status, stages[-1], log_path))
         return None
 
 
@@ -458,10 +459,10 @@ class PhaseRunner:
         def listener(event: Event) -> None:
             nonlocal failure
             if isinstance(event, Note) and not self.cancel.is_set():  # only the training knows whether it stops
-                event = replace(event, text=without_ending(event.text, say("; ", HOW_TO_RESUME)))
+                event = replace(event, text=without_ending(event.text, f"; {HOW_TO_RESUME}"))
             if isinstance(event, Note) and event.kind in (NoteKind.STOPPED_EARLY, NoteKind.NEEDS_NEW_RUN):
                 error = PhaseNeedsNewRun if event.kind is NoteKind.NEEDS_NEW_RUN else PhaseFailed
-                failure = error(say(f"{output} is not complete: ", event.cause))
+                failure = error(event.text.replace(STOPPED_EARLY_NOTE, f"{output} is not complete: ", 1))
             else:
                 self.listener(event)
 

@@ -41,7 +41,7 @@ def try_training(
     training or its export would fail. Only a killed trial leaves its files behind, and they use disk space until the
     next trial in `root` starts.
     """
-    chosen_count(trainer.processes, card_count, "--train-gpus")
+    chosen_count(trainer.processes, card_count, say("[[--train-gpus]]"))
     trainer.listener(Note("trying a step of training"))
     assert trainer.load_tokenizer is not None
     example = Example(_PROMPT, with_end(trainer.load_tokenizer(), _ANSWER))

@@ -178,7 +178,7 @@ def check_data(name: str, *, names_columns: bool = False) -> None:
     if not is_known_set(name):
         with open_file(name, Source(name, SampleFileError), wanted=_WANTED):  # its error suggests a similar file
             return
-    refuse_test_set("--data", name)
+    refuse_test_set(say("[[--data]]"), name)
     if names_columns:
         raise UserError(f"[[--data {name}]] is a problem set; leave [[--prompt-columns]] and [[--answer-columns]] out")
 

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Iterable, Sequence
 from typing import cast
 
+from halo_forge.advice import say
 from halo_forge.data.from_repo.commits.change import Change, Edit
 from halo_forge.data.from_repo.commits.fairness.disclosure import disclosure_for
 from halo_forge.data.from_repo.commits.fairness.quoting import QuoteFinder
@@ -46,7 +47,7 @@ if it is unchanged, or with a reason between <reject> and </reject>."""
 _HINT = " The change has these, and your text does not; state those that a test needs: {unknown}."
 _REWRITE_REQUEST = "Your text quotes this line of the change: {line}\nWrite it again, and describe only the behaviour."
 _ANSWER = re.compile(r"<(task|reject)>((?:(?!<\1>).)*?)</\1>", re.S)  # <task>…</task> or <reject>…</reject>
-_SETTINGS = SamplingSettings(max_tokens=8192, needs_chat="--describe")  # with room for thinking
+_SETTINGS = SamplingSettings(max_tokens=8192, needs_chat=say("[[--describe]]"))  # with room for thinking
 _MAX_PROMPT_CHARS = 60_000
 _MAX_TEST_NAMES, _MAX_NAME_CHARS = 40, 150  # limits on the prompt's list of failing tests
 _CONTEXT_LINES = 8
