@@ -197,7 +197,9 @@ def is_running(process: psutil.Process) -> bool:
 @pytest.mark.parametrize(
     ("model", "prompts", "settings", "complaint"),
     [
-        (MODEL, "problems.jsonl", {"top_p": 2}, "top_p 2 is out of range"),
+        (MODEL, "problems.jsonl", {"top_p": 2}, "top_p=2 is out of range"),
+        (MODEL, PROBLEMS, {"feedback": "full"}, "before its next try; add tries=2, or leave it out"),
+        (MODEL, PROBLEMS, {"agent": False, "max_steps": 3}, "so it can't be combined with agent=False"),
         (MODEL, "problems.jsonl", {"max_token": 2}, "there is no setting 'max_token' (did you mean 'max_tokens'?)"),
         (MODEL, PROBLEMS[0], {}, "prompts has the type dict; give a name, a file, or a list of dicts"),
         (MODEL, ["Write add."], {}, "prompts: item 1 has the type str"),
@@ -217,7 +219,7 @@ def test_mistakes_in_the_arguments_of_score_and_compare() -> None:
     with pytest.raises(hf.UserError, match="samples has the type list; give a file"):
         hf.score(wrong, PROBLEMS)
     wrong = "3"
-    with pytest.raises(hf.UserError, match="margin '3' is no number"):
+    with pytest.raises(hf.UserError, match="margin='3' is no number"):
         hf.compare("a.json", "b.json", require="no-worse", margin=wrong)
 
 

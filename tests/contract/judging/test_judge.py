@@ -262,7 +262,7 @@ def test_answers_may_use_the_packages_of_an_environment() -> None:
 
 
 def test_an_environment_that_is_not_there_is_an_error() -> None:
-    with Judge(python="nowhere") as judge, pytest.raises(ToolchainError, match=r"^python \S+: there is no Python"):
+    with Judge(python="nowhere") as judge, pytest.raises(ToolchainError, match=r"^python=\S+: there is no Python"):
         judge(RIGHT, **TESTS)
 
 

@@ -252,9 +252,9 @@ def test_episodes_that_nobody_closes_are_removed_also_after_sigkill(tmp_path: Pa
     [
         ([ADD], {"max_step": 3}, "did you mean 'max_steps'"),
         ([ADD], {"temperature": 1}, "has no setting 'temperature'"),
-        ([ADD], {"max_steps": 0}, "^max_steps 0 is out of range"),
-        ([ADD], {"only": ["add"]}, r"^only \['add'\]: give the path of a file with one id on each line"),
-        ([ADD], {"python": "nowhere"}, "^python nowhere: there is no Python"),
+        ([ADD], {"max_steps": 0}, "^max_steps=0 is out of range"),
+        ([ADD], {"only": ["add"]}, r"^only=\['add'\]: give the path of a file with one id on each line"),
+        ([ADD], {"python": "nowhere"}, '^python="nowhere": there is no Python'),
         ([ADD], {"allow_in_process": "false"}, "give True or False"),
         ([{**ADD, "in_process": True}], {}, "pass allow_in_process=True"),
     ],

@@ -7,13 +7,15 @@ from typing import Any
 
 import pytest
 
+from halo_forge.advice import from_stored, offer, say
 from halo_forge.errors import UserError
+from halo_forge.models.prompts.prompt_tokenizer import _USE_COMPLETIONS
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.examples.select import SelectionRules, select, select_randomly
 from halo_forge.training.examples.tokenized import split_thinking, with_thinking
 from halo_forge.training.raft.phase_specs import PhaseSpec, TrainingRunSpec
 from halo_forge.training.spec import RaftSettings
-from halo_forge.training.teacher import Teacher, for_teacher
+from halo_forge.training.teacher import TEACHER, Teacher
 from halo_forge.types import Sample, thinking
 from support.results.rafting import candidate
 
@@ -21,40 +23,44 @@ from support.results.rafting import candidate
 @pytest.mark.parametrize(
     ("advice", "expected"),
     [
-        ("--repetition-penalty 1.1 ends most loops", "--teacher-option repetition-penalty=1.1 ends most loops"),
-        ("--temperature -1 is out of range", "--teacher-option temperature=-1 is out of range"),
-        ("choose a provider with --request-field", "choose a provider with --teacher-option request-field"),
-        ("name one: --model http://host/v1#big", "name one: --teacher http://host/v1#big"),
-        ("leave --prompt-style chat out", "give a chat model, or --prompt-style completion"),
-        ("try --engine transformers", "try --teacher-option engine=transformers"),
-        ("add --sampling model to use the model's own", "give one with --teacher-option temperature"),
-        ("leave --engine out", "leave --teacher-option engine out"),
-        ("with --engine-option chat_template=FILE", "with --teacher-option engine-option=chat_template=FILE"),
-        ("leave out --top-p", "leave out --teacher-option top-p (with an empty value: --teacher-option top-p=)"),
+        ("[[--repetition-penalty 1.1]] ends most loops", "--teacher-option repetition-penalty=1.1 ends most loops"),
+        ("[[--temperature -1]] is out of range", "--teacher-option temperature=-1 is out of range"),
+        ("choose a provider with [[--request-field]]", "choose a provider with --teacher-option request-field"),
+        ("name one: [[--model http://host/v1#big]]", "name one: --teacher http://host/v1#big"),
+        (_USE_COMPLETIONS, "give a chat model, or --prompt-style completion"),
+        ("try [[--engine transformers]]", "try --teacher-option engine=transformers"),
+        (offer("add [[--sampling model]]", otherwise="give [[--temperature]]"), "give --teacher-option temperature"),
+        ("leave [[--engine]] out", "leave --teacher-option engine out"),
+        ("with [[--engine-option chat_template=FILE]]", "with --teacher-option engine-option=chat_template=FILE"),
         (
-            "it has no --min-p; leave it out",
+            "[[leave out]] [[--top-p]]",
+            "leave out --teacher-option top-p (with an empty value: --teacher-option top-p=)",
+        ),
+        (
+            "it has no [[--min-p]]; [[leave it out]]",
             "it has no --teacher-option min-p; leave it out (with an empty value: --teacher-option min-p=)",
         ),
-        ("give --reasoning-effort instead", "give --teacher-option reasoning-effort instead"),
-        ("it ignores --thinking off: m", "it ignores --teacher-option thinking=off: m"),
-        ("only with --price-in or", "only with --teacher-option price-in or"),
-        ("halo-forge sets that field; use --samples", "halo-forge sets that field; use --train-samples"),
+        ("give [[--reasoning-effort]] instead", "give --teacher-option reasoning-effort instead"),
+        ("it ignores [[--thinking off]]: m", "it ignores --teacher-option thinking=off: m"),
+        ("only with [[--price-in]] or", "only with --teacher-option price-in or"),
+        ("halo-forge sets that field; use [[--samples]]", "halo-forge sets that field; use --train-samples"),
     ],
 )
 def test_advice_for_the_teacher_names_options_of_the_training_commands(advice: str, expected: str) -> None:
-    assert for_teacher(advice) == expected
+    assert TEACHER.of(say(advice)) == expected
 
 
 @pytest.mark.parametrize("text", ["hub/models--acme--model/x.gguf", "the server says: unknown argument '--top-k'"])
 def test_paths_and_quoted_options_are_not_reworded_for_the_teacher(text: str) -> None:
-    assert for_teacher(text) == text
+    assert TEACHER.of(from_stored(text)) == text
 
 
 @pytest.mark.parametrize("model", ["http://user:secret@localhost/v1", "@missing.txt"])
 def test_a_wrong_address_is_blamed_on_the_teacher_once(model: str) -> None:
     with pytest.raises(UserError) as caught:
         Teacher(model).check()
-    assert [word.rstrip(":") for word in str(caught.value).split() if word.startswith("--")] == ["--teacher"]
+    options = [word.rstrip(":") for word in str(caught.value).split() if word.startswith("--")]
+    assert options in (["--teacher"], ["--teacher", "--teacher-option"])  # the second is for a key
 
 
 def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_thinking() -> None:

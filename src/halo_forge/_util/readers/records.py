@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from halo_forge.advice import say
 from halo_forge.errors import UserError, quote_path
 from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree
@@ -75,11 +74,11 @@ class Source:
 
     def invalid(self, what: str, where: int | Item | None = None) -> UserError:
         """Build an error with the message `what`, prefixed with the position of a line, an item or the whole file."""
-        return self.error(say(f"{self.at(where)}: ", what))
+        return self.error(self.at(where) + ": " + what)
 
     def at(self, where: int | Item | None = None) -> str:
         """The position as error messages show it: ``FILE``, ``FILE:3`` or ``FILE: item 3``."""
         file_name = quote_path(self.name)
         if isinstance(where, Item):
-            return f"{file_name}:{where.number}" if where.unit == "line" else f"{file_name}: {where.place}"
-        return file_name if where is None else f"{file_name}:{where}"
+            return file_name + (f":{where.number}" if where.unit == "line" else f": {where.place}")
+        return file_name if where is None else file_name + f":{where}"

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import date
 from pathlib import Path
 
-from halo_forge.advice import say
+from halo_forge.advice import from_stored, say
 from halo_forge.data.from_repo.commits.build import make_from_commits
 from halo_forge.data.from_repo.commits.runners.known import RUNNERS
 from halo_forge.data.from_repo.files import import_roots, read_repository
@@ -123,7 +123,7 @@ def _make_from_functions(
         for line in (*filter(None, [judge.sandbox.notice]), *file_notes):
             note(line)
         test_survey = stored_survey or survey(checkout, functions, request.tests, listener)
-        for line in test_survey.notes:
+        for line in map(from_stored, test_survey.notes):
             note(line)
         with (
             folder.opened(Manifest(inputs=inputs, survey=test_survey), tree, is_new=stored_survey is None),

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from pydantic import BaseModel
 
-from halo_forge.advice import say
+from halo_forge.advice import from_stored, say
 from halo_forge.data.from_repo.screening import LeftOut
 from halo_forge.data.from_repo.survey import Survey
 from halo_forge.errors import StoreError, quote_path
@@ -99,7 +99,9 @@ class SetFolder:
             how = "with" if manifest.inputs.get(name) is True else "with other"  # only flags have the value True
             if inputs[name] is True:  # a flag such as --show-tests is given now, and was not then
                 how = "without"
-            raise StoreError(f"the set in {quote_path(str(self.path))} was made {how} {name}; ", advice)
+            raise StoreError(
+                f"the set in {quote_path(str(self.path))} was made {how} ", from_stored(name), "; ", advice
+            )
         return manifest
 
     @contextmanager
