@@ -8,7 +8,6 @@ import logging
 import pickle
 import random
 import re
-import threading
 from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 from typing import Any
@@ -32,13 +31,12 @@ from halo_forge.advice import (
 )
 from halo_forge.cli.app import app
 from halo_forge.data.from_repo.spec import FromRepoSpec
-from halo_forge.errors import HOW_TO_RESUME, HaloForgeError, StoreError, UserError
+from halo_forge.errors import HOW_TO_RESUME, HaloForgeError, UserError
 from halo_forge.experiments.decide_settings import DecideSettings
-from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec, SampleFileSettings
 from halo_forge.training.exporting.spec import ExportSpec
 from halo_forge.training.spec import FullSpec, RaftSpec, SftSpec
-from halo_forge.types.events import Note, ignore
+from halo_forge.types.events import Note
 
 PYTHON = Keywords(["tries", "fresh", "agent", "engine", "thinking", "max_steps", "key"], flags=["fresh", "agent"])
 
@@ -99,23 +97,6 @@ def options_of(parent: Any) -> set[str]:
     return names.union(*(options_of(parent.commands[name]) for name in getattr(parent, "commands", ())))
 
 
-def test_a_training_is_not_advised_to_rejudge(tmp_path: Path) -> None:
-    (tmp_path / "script.jsonl").write_text(json.dumps({"problem_id": "a", "text": "x = 1"}))
-
-    def run(tests: str) -> None:
-        problems = [{"id": "a", "prompt": "Set x.", "language": "python", "tests": tests}]
-        spec = RunSpec(
-            model=f"scripted:{tmp_path}/script.jsonl", prompts=problems, samples=1, output=tmp_path / "r.json"
-        )
-        execute(spec, ignore, threading.Event())
-
-    run("assert x == 1")
-    with pytest.raises(StoreError) as caught:
-        run("assert x > 0")
-    assert "--rejudge keeps the texts" in Wording(options_of(command("benchmark run"))).of(str(caught.value))
-    assert "(other problems); start over" in Wording(options_of(command("benchmark full"))).of(str(caught.value))
-
-
 # Most of these settings are wrong by themselves, or beside some of the others.
 DOUBTFUL: dict[str, Any] = {
     "agent": False,
@@ -154,7 +135,6 @@ DOUBTFUL: dict[str, Any] = {
     "fill_in": 1,
     "test": "",
     "per_problem": 2,
-    "format": "grpo",
     "workers": 0,
     "key": "a=b",
     "since": "2030-01-01",

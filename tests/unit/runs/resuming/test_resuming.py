@@ -9,7 +9,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from typer.main import get_command
 
+from halo_forge.advice import Wording
+from halo_forge.cli.app import app
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.rows import read_row
@@ -340,6 +343,13 @@ def test_the_first_format_keeps_its_texts_if_the_problems_are_selected_in_anothe
     problems = load_problems("p.jsonl")
     store, _ = resumed(replace(problems, problems=problems.problems[::-1]), rejudge=True)
     assert list(store.waiting_keys) == [("a", 0)]
+
+
+def test_a_training_is_not_advised_to_rejudge() -> None:
+    store_run({name: value for name, value in identity_of(problem_set(A)).items() if name != "format"})
+    root: Any = get_command(app)
+    training = Wording({option.name for option in root.commands["benchmark"].commands["full"].params})
+    assert training.of(refusal(resumed, problem_set(A))) == other_run("other problems")
 
 
 def test_unknown_problems_of_the_first_format_are_another_run() -> None:
