@@ -19,7 +19,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import SupportsIndex
-from typing import SupportsIndex
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Literal, Unpack, get_args, overload
 
-from halo_forge.advice import Keywords
+from halo_forge.advice import Keywords, say
 from halo_forge.api import signatures
 from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts, SuiteFile, SuiteKeywords
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
@@ -118,7 +118,7 @@ def load_results(*paths: PathLike) -> Results:
     loaded = find.load_results([os.path.expanduser(path) for path in paths], unfinished=True, imports=True)
     with _open_listener() as listener:
         for line in loaded.notes:
-            listener(Note(f"note: {line}"))
+            listener(Note(say("note: ", line)))
     return Results.by_date(loaded.results)
 
 

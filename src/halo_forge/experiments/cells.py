@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import say
 from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.comparison.odd_runs import stopped_early
 from halo_forge.errors import (
@@ -122,7 +123,7 @@ class Cells:
             self.run(cell)
             return True
 
-        self._listener(Note(f"{self._heading(cell)}: complete{found.remark}"))
+        self._listener(Note(say(f"{self._heading(cell)}: complete", found.remark)))
         stored = self._with_note(cell, stored)
         track_result(stored, self._specs[cell].track, self._listener, self._cancel)  # a tracker may have failed
         self._results[cell] = stored
@@ -283,7 +284,7 @@ class Cells:
     def _fail(self, cell: Cell, why: str, cause: Exception | None = None) -> None:
         self._failures[cell] = why
         self._log.set_status(cell, Status.FAILED, str(cause or why))
-        self._listener(Note(f"{title_of(*cell)} failed: {why}", alarming=True))
+        self._listener(Note(say(f"{title_of(*cell)} failed: ", why), alarming=True))
 
     def _heading(self, cell: Cell) -> str:
         return f"[{list(self._specs).index(cell) + 1}/{len(self._specs)}] {title_of(*cell)}"

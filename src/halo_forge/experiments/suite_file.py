@@ -296,7 +296,7 @@ def _with_sweeps(suite: Suite) -> Suite:
         settings = _merge(suite.shared, entry)
         is_greedy = _parsed(bool, (entry if "temperature" in entry else settings).get("greedy"))
         if is_greedy and isinstance(settings.get("temperature"), list | tuple):
-            raise UserError("--greedy is temperature 0; leave it out to try several temperatures")
+            raise UserError("[[--greedy]] is temperature 0; leave it out to try several temperatures")
         for variant, values in variants_of(model, settings).items():
             if variant.name() in models:
                 raise UserError(f"a model and a row of a sweep are both called {quote(variant.name())}; rename one")

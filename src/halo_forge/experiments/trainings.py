@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from halo_forge.advice import say
 from halo_forge.comparison import Comparison, side_by_side
 from halo_forge.errors import SuiteFailed, UserError, quote_path
 from halo_forge.experiments.checkpoints import as_suite, default_output, measure_curve, plan_curve
@@ -125,7 +126,7 @@ def _measure_each(
             curves[name], failed = measure_curve(replace(suite, shared=suite.shared | own), listener, cancel)
         except SuiteFailed as error:
             failed = [str(error)]
-        failures += (f"{name}: {line}" for line in failed)
+        failures += (say(f"{name}: ", line) for line in failed)
     return curves, failures
 
 

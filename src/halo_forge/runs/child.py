@@ -26,7 +26,6 @@ from halo_forge._util.processes.closing import Closeable, on_failure
 from halo_forge._util.processes.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge._util.processes.signals import stop_signals
 from halo_forge.advice import with_advice_of
-from halo_forge.advice import with_advice_of
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from halo_forge._util.secrets import HIDDEN, without_field_secrets, without_url_secrets
+from halo_forge.advice import say
 from halo_forge.errors import option_of
 from halo_forge.models.remote.connecting.credentials import without_secret
 
@@ -36,7 +37,7 @@ def _words(name: str, value: Any) -> list[str]:
         return [str(value)]
     if isinstance(value, bool) and name != "thinking":
         return [option_of(name if value else f"no_{name}")]
-    return [f"{option_of(name)}={text}" for text in _texts(name, value)]
+    return [say(option_of(name), f"={text}") for text in _texts(name, value)]
 
 
 def _texts(name: str, value: Any) -> list[str]:

@@ -47,7 +47,7 @@ class Session:
 
     def noting_kept_work(self) -> AbstractContextManager[None]:
         """If the user stops the run within this context, say what is kept."""
-        return noting_a_stop(self.listener, lambda: f"stopped: {self._kept_work()}; {self.hint}")
+        return noting_a_stop(self.listener, lambda: f"stopped: {self._kept_work()}; " + self.hint)
 
     def _kept_work(self) -> str:
         store = self.store

@@ -195,7 +195,7 @@ class Generation:
         if self._changes.warning is not None:
             listener(Note.warning(self._changes.warning))
         if self._changes.unchecked is not None:
-            listener(Note(f"note: {self._changes.unchecked}"))
+            listener(Note("note: " + self._changes.unchecked))
 
         if run.completion_tokens != 0:
             listener(Planned(DryRun((run,), (planner.workload(problems).precision(problems.name),))))

@@ -127,7 +127,7 @@ class ModelWork(RunWork):
 
         if self.model.request.spec.max_tries > 1 and failure is None and not limit.is_reached:
             with (
-                noting_a_stop(session.listener, lambda: f"{_STOPPED_IN_LATER_TRY}; {session.hint}"),
+                noting_a_stop(session.listener, lambda: f"{_STOPPED_IN_LATER_TRY}; " + session.hint),
                 limit.ending_quietly(),
             ):
                 failure = generation.try_again(scope, opening)

@@ -63,7 +63,7 @@ def prompt_notes(choice: PromptChoice | None, settings: SamplingSettings, new: S
                 reason = say(f"with [[--reasoning-effort {settings.reasoning_effort}]]")
             thinking = say(f"; thinking is {'on' if choice.thinking else 'off'} ", reason)
         if thinking or choice.reason != WITH_TEMPLATE.reason or is_verbose():  # a chat model's chat is no news
-            yield Note(say(f"prompts: {choice.style}, because {choice.reason}", thinking))
+            yield Note(say(f"prompts: {choice.style}, because ", choice.reason, thinking))
         if choice.warning is not None:
             yield Note.warning(choice.warning)
         if choice.date == TODAY:

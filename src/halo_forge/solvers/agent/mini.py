@@ -175,4 +175,4 @@ def _try_templates(config: AgentConfig, source: Source) -> None:
     config.observation("", CommandResult(b"", None, "took too long", timed_out=True), **known)
     config.render(config.format_error_template, **known, error="", actions=[], finish_reason="", has_tool_calls=False)
     if _TEST_TASK not in opening:
-        raise UserError(f"{source.name}: its prompts never show the problem; add {{{{task}}}} to instance_template")
+        raise UserError(source.name, ": its prompts never show the problem; add {{task}} to instance_template")

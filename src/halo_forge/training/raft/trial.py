@@ -101,5 +101,5 @@ def most_examples(plan: Plan, problems: Sequence[Problem], cycle: int = 1) -> in
 
 def check_enough_steps(plan: Plan, problems: Sequence[Problem]) -> None:
     """Raise `UserError` if no selection of samples of these `problems` could be enough to train on."""
-    with convert_errors(TrainingError, to=lambda why: UserError(f"even if every sample is right, {why}")):
+    with convert_errors(TrainingError, to=lambda why: UserError("even if every sample is right, ", why)):
         plan.training.planned_steps(most_examples(plan, problems))
