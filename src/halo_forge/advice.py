@@ -7,8 +7,8 @@ Write a message as the command line shows it, and put each of our options in dou
 `say` reads the brackets, and so do `HaloForgeError` and `Note`. The result is a string with the wording of the command
 line, which also knows its `Option`s. From those, a `Wording` writes ``tries=2`` for Python, for example.
 
-An f-string keeps only the text of a message. To put one message into another, pass it as an argument of its own:
-``say(f"{name}: ", error)``, or use ``+``. A remedy that some commands lack goes into `offer`.
+An f-string keeps only the text of a message. To put one message into another, use ``+``, or pass it as an argument of
+its own: ``say(f"{name}: ", error)``. A remedy that some commands lack goes into `offer`.
 """
 
 from __future__ import annotations

@@ -296,9 +296,8 @@ def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     count = min(result.max_tries for result in results)
     has_rates = count > 1 and all(counts_after(result.problems or {}, count) for result in results)
     if can_compare and has_rates and common_problems(results):
-        advice = say(
-            f"compare these results with [[--tries {count}]]"
-        )  # a table's other benchmarks may have fewer tries
+        # A table's other benchmarks may have fewer tries.
+        advice = say(f"compare these results with [[--tries {count}]]")
         yield say(f"the verdict is on the first try; for one on the rate after {count}, ", advice)
 
 

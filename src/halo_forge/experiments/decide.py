@@ -586,7 +586,7 @@ def _check_valid(result: Result) -> None:
         what = f"the verdicts of {path} come from {describe_judges(result)}, so a difference may come from the judge"
         raise Undecidable(f"no decision: {what}; {how_to_judge_again(result, ())}")
     if (caveat := result.why_invalid) is not None:
-        raise Undecidable(f"no decision: in {path}, {caveat}")
+        raise Undecidable(f"no decision: in {path}, ", caveat)
 
 
 def _comparable_problems(results: Sequence[Result]) -> list[str]:

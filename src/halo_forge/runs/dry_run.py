@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge._util.caching.cache import free_bytes
+from halo_forge.advice import say
 from halo_forge.errors import ModelError
 from halo_forge.models.preview import missing_download
 from halo_forge.runs.estimates.planning import Workload
@@ -116,7 +117,7 @@ def _add_judging_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec
 def with_unjudgeable_warning(run: RunPlan, problems: Sequence[Problem]) -> RunPlan:
     if unjudgeable := [problem for problem in problems if problem.fault is not None]:
         count, first = f"{len(unjudgeable)} of {len(problems)}", unjudgeable[0]
-        warning = f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
+        warning = say(f"problems that cannot be judged, and are left out: {count} ('{first.id}': ", first.fault, ")")
         run = replace(run, warnings=(warning, *run.warnings))
     return run
 

@@ -56,9 +56,8 @@ class _TeacherWording(Wording):
     def of(self, text: str) -> str:
         named = list(advice_in(text))
         inherited = [part.name for part in named if isinstance(part, Option) and part.name in _SAMPLING]
-        if inherited and {Action.LEAVE_OUT, Action.LEAVE_IT_OUT}.intersection(
-            named
-        ):  # otherwise it gets the student's value
+        # Otherwise it gets the student's value.
+        if inherited and {Action.LEAVE_OUT, Action.LEAVE_IT_OUT}.intersection(named):
             text += say(" (with an empty value: ", Option(inherited[0], ""), ")")
         return super().of(text)
 

@@ -194,9 +194,8 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         return "check the prompts with which they were generated, or let benchmark run generate them"
     is_completion = run.has_completion_prompts
     protocol = run.protocol.name
-    in_the_way = (
-        [say("[[--tries]]"), say("[[--feedback]]")] if result.max_tries > 1 else []
-    )  # the options that need a chat
+    # The options that need a chat.
+    in_the_way = [say("[[--tries]]"), say("[[--feedback]]")] if result.max_tries > 1 else []
     in_the_way += [option_of(name) for name in _CHAT_SETTINGS if getattr(run.sampling, name) is not None]
     completion = say("[[--prompt-style completion]]") + (
         say(" without ", say_all(" or ", in_the_way)) if in_the_way else ""

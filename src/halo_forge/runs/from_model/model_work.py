@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import say
 from halo_forge.answers.opened_thinking import Opening
 from halo_forge.errors import EngineError, StoreError
 from halo_forge.models.base import GrowsContext, MayOpenThinking, Sampler, ServesWeights, capabilities
@@ -211,7 +212,7 @@ def _with_failed_set_ups(model: OpenedModel, judging: Judging, listener: Listene
     sound = {problem.id for problem in problems.problems if problem.fault is None}
     faults = {p.id: p.fault for p in judging.problems.problems if p.fault and p.id in sound}
     for problem_id, fault in faults.items():
-        listener(Note(f"note: the set-up of '{problem_id}' failed: {fault}"))
+        listener(Note(say(f"note: the set-up of '{problem_id}' failed: ", fault)))
 
     if faults:
         stored = Planner(model.request, model.engine).kept_work(judging.problems)

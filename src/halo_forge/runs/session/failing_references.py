@@ -70,7 +70,7 @@ def with_screening(judging: Judging, spec: RunSpec, output: Path, listener: List
 
     problems = screener.with_faults(problems)
     if leaves_out and spec.shard is None and all(problem.fault for problem in problems.problems):
-        raise UserError(f"no problem can be judged: {problems.problems[0].fault}")
+        raise UserError("no problem can be judged: ", problems.problems[0].fault)
     return replace(judging, problems=problems, screener=screener)
 
 

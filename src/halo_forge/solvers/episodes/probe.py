@@ -44,7 +44,7 @@ def tool_advice(engine: Engine, *, has_text_format: bool = True) -> str:
     if advice is None:
         alternative = text_format_advice if has_text_format else "give a GGUF file or a server"
         raise ModelError(f"engine {engine.info.engine} has no tool calls; ", alternative)
-    return say(f"{advice}, or ", text_format_advice) if has_text_format else advice
+    return say(advice, ", or ", text_format_advice) if has_text_format else advice
 
 
 def check_tool_calls(engine: Engine, cancel: threading.Event) -> tuple[Message, ...]:

@@ -149,7 +149,8 @@ class Row:
 
     def with_own_names(self, error: str) -> str:
         """An error about the converted row, whose first field gets its name in the file: ``conversations[1].value``."""
-        return _OUR_FIELD.sub(self._own_name, error, count=1)
+        field = _OUR_FIELD.search(error)
+        return error if field is None else error.replace(field[0], self._own_name(field), 1)
 
     def _own_name(self, field: re.Match[str]) -> str:
         ours, position, key = field.groups()

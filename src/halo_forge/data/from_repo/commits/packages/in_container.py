@@ -58,9 +58,8 @@ def with_newest_packages(request: SetRequest, log: Log, head: Tree, listener: Li
         except DependencyError as error:
             if len(ecosystems) + has_python == 1 and name in ("python", "node"):
                 raise DependencyError("[[--install]]: ", error) from None
-            listener(
-                Note.warning(say("[[--install]]: ", error))
-            )  # the tests of another language or module may still work
+            # The tests of another language or module may still work.
+            listener(Note.warning(say("[[--install]]: ", error)))
     return request
 
 
