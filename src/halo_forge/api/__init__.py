@@ -116,7 +116,7 @@ def load_results(*paths: PathLike) -> Results:
     if not paths or not all(isinstance(path, str | os.PathLike) for path in paths):
         raise UserError('give folders or files of results, as in load_results("results/")')
     loaded = find.load_results([os.path.expanduser(path) for path in paths], unfinished=True, imports=True)
-    with _open_listener() as listener:
+    with _open_listener(()) as listener:
         for line in loaded.notes:
             listener(Note(say("note: ", line)))
     return Results.by_date(loaded.results)

@@ -125,7 +125,7 @@ def test_the_help_of_one_command_imports_neither_the_library_nor_other_commands(
     command = [sys.executable, "-c", program, "benchmark", "run", "--help"]
     modules = subprocess.run(command, capture_output=True, text=True, check=True).stderr.split()
     packages = {name.split(".")[1] for name in modules if name.startswith("halo_forge.")}
-    assert packages == {"advice", "cli", "errors", "host", "models", "version"}
+    assert packages == {"_util", "advice", "cli", "errors", "host", "models", "version"}
     tables = {name.removeprefix("halo_forge.models.") for name in modules if name.startswith("halo_forge.models.")}
     assert tables == {"controls", "remote", "remote.services"}  # the help lists the controls and the services
     of_commands = [name for name in modules if name.startswith(("halo_forge.cli.commands.", "halo_forge.cli.handlers"))]
