@@ -72,10 +72,6 @@ class Message(str):
         return say(other, self)
 
     def replace(self, old: str, new: str, /, count: SupportsIndex = -1) -> str:
-        """Replace a word or a path in the text between the options."""
-        return say(*(part.replace(old, new, count) if type(part) is str else part for part in self.parts))
-
-    def replace(self, old: str, new: str, /, count: SupportsIndex = -1) -> str:
         """Like `str.replace`. The options are kept, unless the text of one changes."""
         text = super().replace(old, new, count)
         message = say(*(part.replace(old, new) if type(part) is str else part for part in self.parts))
@@ -134,16 +130,6 @@ def with_advice_of(text: str, *sources: object) -> str:
 def plain(message: str) -> str:
     """Only the text of a message. msgspec needs this as its ``enc_hook``, because it refuses subclasses of `str`."""
     return str.__str__(message)
-
-
-def with_advice_of(text: str, *sources: object) -> str:
-    """Restore the messages or errors in a `text` that a library has formatted, such as `logging`."""
-    pieces: list[object] = []
-    for source in map(str, sources):
-        if isinstance(source, Message) and source in text:
-            before, _, text = text.partition(source)
-            pieces += (before, source)
-    return say(*pieces, text)
 
 
 def from_stored(text: str) -> str:
