@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from halo_forge.advice import offer, say
 from halo_forge.answers.opened_thinking import with_marked_thinking
 from halo_forge.errors import OtherWeights, ResultFileError, StoreError
 from halo_forge.problems import ProblemSet
@@ -198,7 +199,7 @@ class Resumption:
             reconcile=self.reconcile,
         )
         if (summary := self.staleness.summary()) is not None:
-            listener(Note(f"note: {summary}"))
+            listener(Note(say("note: ", summary)))
         for note in notes:
             listener(note)
         if self.higher_limit is not None:
@@ -268,14 +269,14 @@ class Resumption:
         changes = [*self.other_differences, *reuse.text_changes(there, requested, self.staleness.refused)]
         if self._run.has_other_problems:
             can_rejudge = self.spec.samples_file is None and not self.spec.rejudge
-            advice = "; if only the tests in their file changed, --rejudge keeps the texts" if can_rejudge else ""
-            changes.insert(0, f"other problems{advice}")
+            advice = offer("; if only the tests in their file changed, [[--rejudge]] keeps the texts")
+            changes.insert(0, "other problems" + (advice if can_rejudge else ""))
         if not changes:
             return
 
         if not self.spec.policy.asks_model:
-            what = f"its answers are to other problems or prompts ({join_differences(changes)})"
-            raise StoreError(f"{what}; name the original problems with --prompts, or measure the model again")
+            what = say("its answers are to other problems or prompts (", join_differences(changes), ")")
+            raise StoreError(what, "; name the original problems with [[--prompts]], or measure the model again")
         refusal = different_run(files, changes, self._output_for_temperature(stored, requested))
         raise OtherWeights(str(refusal)) if reuse.has_other_files(stored, requested) else refusal
 

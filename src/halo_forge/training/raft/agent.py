@@ -12,10 +12,12 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
+from halo_forge.advice import Wording, say
 from halo_forge.errors import JudgeError, ModelError, ToolchainError, UserError, convert_errors
 from halo_forge.models.base import GGUF_ENGINES, SamplingSettings
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.llamacpp.options import LlamaOptions
+from halo_forge.models.llamacpp.prompts import OWN_TEMPLATE
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import AUTO, ENGINES, EXTRAS, ModelSource, engine_names, find_model
 from halo_forge.models.token_limit import ANSWER_TOKENS
@@ -23,7 +25,7 @@ from halo_forge.models.weights.directories import resolve, short_name
 from halo_forge.runs.from_model.agent import program_solver
 from halo_forge.runs.from_model.solvers import choose_solver
 from halo_forge.runs.session.judging import Judging
-from halo_forge.runs.spec import RunSpec
+from halo_forge.runs.spec import RunSettings, RunSpec
 from halo_forge.solvers.base import Solver
 from halo_forge.solvers.conversation import BASH
 from halo_forge.solvers.program.check import check_program
@@ -39,7 +41,6 @@ from halo_forge.training.split import Split
 from halo_forge.types.events import ignore
 
 _GGUF_FILE_TYPE = "f16"
-_OWN_TEMPLATE = "as chat_template.jinja beside the base model's safetensors files"
 
 
 def with_default_agent[Spec: RaftSettings](spec: Spec, split: Split, stored: StoredDefaults | None) -> Spec:
@@ -61,7 +62,7 @@ def check_agent_program(spec: RaftSettings, judging: Judging, output: Path, *, s
     solver = program_solver(run, ignore)
     if start and isinstance(solver, ProgramSolver):
         launcher = Launcher(solver.program, solver.installation, context=None)
-        with convert_errors(JudgeError, to=ToolchainError, prefix=f"{solver.program.option} could not be tried"):
+        with convert_errors(JudgeError, to=ToolchainError, prefix=say(solver.program.option, " could not be tried")):
             check_program(launcher, AgentWorkspaces(judging.tasks), ANSWER_TOKENS)
 
 
@@ -71,8 +72,12 @@ def student_sampling(plan: Plan) -> SamplingSettings:
 
 def _advice_without_tools(plan: Plan) -> str:
     if plan.settings.agent_program is not None:
-        return "give an --agent-program that calls no tools"
-    return "give an --agent-config for the format text" if plan.settings.agent_config else "add --agent-format text"
+        return say("give an [[--agent-program]] that calls no tools")
+    return (
+        say("give an [[--agent-config]] for the format text")
+        if plan.settings.agent_config
+        else say("add [[--agent-format text]]")
+    )
 
 
 def check_engines(plan: Plan) -> None:
@@ -80,34 +85,34 @@ def check_engines(plan: Plan) -> None:
     settings, teacher, alternative = plan.settings, plan.teacher, _advice_without_tools(plan)
     teachers_engine = None if teacher is None else find_model(teacher.model, teacher.settings.engine).engine
     if settings.is_agent and teachers_engine == "scripted":
-        raise ModelError("--teacher: a scripted model can't be an agent; give a model or a server")
+        raise ModelError("[[--teacher]]: a scripted model can't be an agent; give a model or a server")
     if not student_sampling(plan).offers_tools:
         usable = [name for name in engine_names() if name in EXTRAS or name not in ENGINES]  # also plug-ins
         if settings.engine not in (AUTO, *usable):
             why = f"a model in training needs {' or '.join(usable)}"
-            raise UserError(f"--engine {settings.engine}: {why}; leave it out")
+            raise UserError(f"[[--engine {settings.engine}]]: {why}; leave it out")
         return
     if settings.engine not in (AUTO, *GGUF_ENGINES):
         why = "llama.cpp runs a model that calls tools"
-        raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {alternative}")
+        raise UserError(f"[[--engine {settings.engine}]]: {why}; leave it out, or ", alternative)
     if LlamaOptions.parse(settings.engine_option).chat_template is not None:
         why = "the model is trained with its own template"
-        raise UserError(f"--engine-option chat_template: {why}; save it {_OWN_TEMPLATE}")
+        raise UserError(f"[[--engine-option chat_template]]: {why}; save it {OWN_TEMPLATE}")
     if teachers_engine in EXTRAS:  # the engines that load Hugging Face checkpoints
-        advice = f"give a GGUF file or a server, or {alternative}"
-        raise ModelError(f"--teacher: engine {teachers_engine} has no tool calls; {advice}")
+        advice = say("give a GGUF file or a server, or ", alternative)
+        raise ModelError(f"[[--teacher]]: engine {teachers_engine} has no tool calls; ", advice)
 
 
 def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:
     """Raise `ModelError` if the model cannot be sampled or trained with tool calls."""
     if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}], "a prompt with tools"):
-        raise ModelError(f"the model's chat template ignores tools; {_advice_without_tools(plan)}")
+        raise ModelError("the model's chat template ignores tools; ", _advice_without_tools(plan))
     from halo_forge.models.gguf_export.write import why_unsupported
     from halo_forge.models.transformers.describe import read_config
 
     if (reason := why_unsupported(read_config(resolve(plan.base)))) is not None:
         what = f"llama.cpp runs a model that calls tools, and {plan.base} cannot be written as GGUF here"
-        raise ModelError(f"{what}: {reason}; {_advice_without_tools(plan)}")
+        raise ModelError(f"{what}: {reason}; ", _advice_without_tools(plan))
 
 
 @contextlib.contextmanager
@@ -116,9 +121,8 @@ def as_gguf(source: ModelSource, tools: LlamaCppTools, folder: Path, model: Path
     file = folder / f"{short_name(model)}.gguf"
     folder.mkdir(exist_ok=True)
     try:
-        Exporter(_GGUF_FILE_TYPE, source, tools).write(model, file)
-        yield file
-    except ModelError as error:  # llama.cpp's advice names an option that `check_engines` refuses
-        raise ModelError(str(error).replace("with --engine-option chat_template=FILE", _OWN_TEMPLATE)) from error
+        with Wording(RunSettings.model_fields.keys() - {"engine_option"}).errors():  # see `check_engines`
+            Exporter(_GGUF_FILE_TYPE, source, tools).write(model, file)
+            yield file
     finally:
         shutil.rmtree(folder, ignore_errors=True)

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
+from halo_forge.advice import say
 from halo_forge.errors import TrainingError, UserError, convert_errors, last_line
 from halo_forge.host import log_folder
 from halo_forge.models.hardware.cards import card_count, chosen_count
@@ -40,7 +41,7 @@ def try_training(
     training or its export would fail. Only a killed trial leaves its files behind, and they use disk space until the
     next trial in `root` starts.
     """
-    chosen_count(trainer.processes, card_count, "--train-gpus")
+    chosen_count(trainer.processes, card_count, say("[[--train-gpus]]"))
     trainer.listener(Note("trying a step of training"))
     assert trainer.load_tokenizer is not None
     example = Example(_PROMPT, with_end(trainer.load_tokenizer(), _ANSWER))
@@ -57,7 +58,7 @@ def try_training(
             try:
                 exporter.write(paths.final_model, paths.gguf)
             except UserError as error:
-                raise UserError(f"--export: {str(error).replace(str(paths.final_model), 'the model')}") from None
+                raise UserError("[[--export]]: ", str(error).replace(str(paths.final_model), "the model")) from None
             disk = replace(disk, exported=max(disk.exported, paths.gguf.stat().st_size))
     disk.check(root)
     return figures
@@ -73,7 +74,7 @@ def _with_kept_log(message: str, log: Path) -> str:
             NamedTemporaryFile(prefix="halo-forge-trial-", suffix=".log", dir=log_folder(), delete=False) as copy,
         ):
             copy.write(content)
-            return f"{message} (log: {copy.name})"
+            return say(message, f" (log: {copy.name})")
     return message
 
 
@@ -100,5 +101,5 @@ def most_examples(plan: Plan, problems: Sequence[Problem], cycle: int = 1) -> in
 
 def check_enough_steps(plan: Plan, problems: Sequence[Problem]) -> None:
     """Raise `UserError` if no selection of samples of these `problems` could be enough to train on."""
-    with convert_errors(TrainingError, to=lambda why: UserError(f"even if every sample is right, {why}")):
+    with convert_errors(TrainingError, to=lambda why: UserError("even if every sample is right, ", why)):
         plan.training.planned_steps(most_examples(plan, problems))

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Iterable, Sequence
 from typing import cast
 
+from halo_forge.advice import say
 from halo_forge.data.from_repo.commits.change import Change, Edit
 from halo_forge.data.from_repo.commits.fairness.disclosure import disclosure_for
 from halo_forge.data.from_repo.commits.fairness.quoting import QuoteFinder
@@ -46,7 +47,7 @@ if it is unchanged, or with a reason between <reject> and </reject>."""
 _HINT = " The change has these, and your text does not; state those that a test needs: {unknown}."
 _REWRITE_REQUEST = "Your text quotes this line of the change: {line}\nWrite it again, and describe only the behaviour."
 _ANSWER = re.compile(r"<(task|reject)>((?:(?!<\1>).)*?)</\1>", re.S)  # <task>…</task> or <reject>…</reject>
-_SETTINGS = SamplingSettings(max_tokens=8192, needs_chat="--describe")  # with room for thinking
+_SETTINGS = SamplingSettings(max_tokens=8192, needs_chat=say("[[--describe]]"))  # with room for thinking
 _MAX_PROMPT_CHARS = 60_000
 _MAX_TEST_NAMES, _MAX_NAME_CHARS = 40, 150  # limits on the prompt's list of failing tests
 _CONTEXT_LINES = 8
@@ -60,7 +61,7 @@ class Describer:
         engine = open_engine(EngineRequest(download_model(source, listener, cancel), _SETTINGS, _MAX_PROMPT_CHARS))
         if not hasattr(engine, "reply"):
             engine.close()
-            raise ModelError(f"--describe needs a chat model, and {source.name} is none; name a model or a server")
+            raise ModelError(f"[[--describe]] needs a chat model, and {source.name} is none; name a model or a server")
         self._engine, self._cancel = cast("Engine", engine), cancel
         self._lock = threading.Lock()
         self.name = self._engine.info.name
@@ -111,7 +112,7 @@ class Describer:
         stop_if_cancelled(self._cancel)
         if replies[0].finish_reason in (FinishReason.ERROR, FinishReason.REFUSED):
             reason = replies[0].error or replies[0].refusal
-            raise ModelError(f"{self.name} gave no description of {name}: {reason}; {HOW_TO_RESUME}")
+            raise ModelError(f"{self.name} gave no description of {name}: {reason}; ", HOW_TO_RESUME)
         return replies[0]
 
 
