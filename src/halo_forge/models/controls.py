@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import Flag, auto
 from typing import Any
 
-from halo_forge.errors import ModelError, option_of
+from halo_forge.errors import ModelError
 from halo_forge.settings.declaring import ForTeacher, between, declared, group, setting
 
 
@@ -104,7 +104,7 @@ class SamplingControls:
         """Raise `ModelError` if a control is on that `backend` would ignore."""
         for name in self.controls:
             if backend not in CONTROLS[name].backends:
-                raise ModelError(f"{who} has no {option_of(name)}; leave it out")
+                raise ModelError(f"{who} has no [[--{name}]]; [[leave it out]]")
 
 
 CONTROLS: dict[str, Control] = {name: one.details for name, one in declared(SamplingControls).items()}

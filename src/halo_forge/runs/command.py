@@ -10,6 +10,7 @@ from itertools import chain
 from typing import Any
 
 from halo_forge._util.secrets import HIDDEN, without_field_secrets, without_url_secrets
+from halo_forge.advice import say
 from halo_forge.errors import option_of
 from halo_forge.models.remote.connecting.credentials import without_secret
 from halo_forge.settings.declaring import Mode, Setting, declared
@@ -36,7 +37,7 @@ def without_options(words: Iterable[str], names: Iterable[str]) -> list[str]:
 def _words(name: str, setting: Setting, value: Any) -> list[str]:
     if isinstance(value, bool) and not setting.is_on_off:
         return [option_of(name if value else f"no_{name}")]
-    return [f"{option_of(name)}={text}" for text in _texts(name, setting, value)]
+    return [say(option_of(name), f"={text}") for text in _texts(name, setting, value)]
 
 
 def _texts(name: str, setting: Setting, value: Any) -> list[str]:

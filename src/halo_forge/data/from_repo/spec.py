@@ -10,7 +10,7 @@ from typing import Self
 
 from pydantic import model_validator
 
-from halo_forge.errors import UserError, option_of
+from halo_forge.errors import UserError
 from halo_forge.problems.selection import Selection
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.settings.data import FromRepo
@@ -26,11 +26,11 @@ class FromRepoSettings(JudgingSettings, FromRepo, frozen=True):
     @model_validator(mode="after")
     def _fits_repositories(self) -> Self:
         for name in sorted(self.given().keys() & not_for(Mode.FROM_REPO, JudgingSettings)):
-            raise UserError(f"{option_of(name)} is for judging answers, not for making a set; leave it out")
+            raise UserError(f"[[--{name}]] is for judging answers, not for making a set; leave it out")
         if self.test is not None and not self.test.strip():
-            raise UserError("--test is empty; give a command that runs the tests")
+            raise UserError("[[--test]] is empty; give a command that runs the tests")
         if self.fill_in is not None and self.asks_for_commits:
-            raise UserError("--fill-in makes gaps in Python functions; leave out the options for commits")
+            raise UserError("[[--fill-in]] makes gaps in Python functions; leave out the options for commits")
         self.selection()
         return self
 

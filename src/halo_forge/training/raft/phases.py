@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
+from halo_forge.advice import from_stored, say, without_ending
 from halo_forge.errors import (
     HOW_TO_RESUME,
     ChildHung,
@@ -68,9 +69,9 @@ from halo_forge.training.raft.merged import was_dropped_since
 from halo_forge.training.raft.phase_specs import ChatTestSpec, PhaseSpec, TrainingRunSpec
 from halo_forge.training.raft.plan import CyclePaths, Plan, RunPaths, Sampling, phase_record
 from halo_forge.training.raft.rounds import Rounds
-from halo_forge.training.teacher import Teacher, asked_with, for_teacher, teacher_errors
+from halo_forge.training.teacher import TEACHER, Teacher, asked_with
 from halo_forge.types import Feedback, JSONObject, PromptStyle
-from halo_forge.types.events import Counted, Event, Finished, Listener, Note, NoteKind, Waiting, waiting
+from halo_forge.types.events import Counted, Event, Listener, Note, NoteKind, Waiting, waiting, with_wording
 
 PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
@@ -180,8 +181,8 @@ class Trainer:
             unchanged_restarts += limits == job.limits
             if unchanged_restarts > _MAX_UNCHANGED_RESTARTS:
                 raise TrainingError(
-                    f"memory keeps running out with {size}, which has fitted before; free some memory, and repeat "
-                    f"the command to resume, or give --max-length {failed.length - 1} to start this training again"
+                    f"memory keeps running out with {size}, which has fitted before; free some memory, and repeat the "
+                    f"command to resume, or give [[--max-length {failed.length - 1}]] to start this training again"
                 )
             self.listener(Note(f"note: memory ran out with {size}; {change}"))
             job = replace(job, limits=limits)
@@ -222,7 +223,7 @@ class Trainer:
                     errors.append(reason)
                 case {"out_of_memory": memory}:
                     out_of_memory.append(message.get("rank", 0))
-                    errors.insert(0, f"{memory} ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
+                    errors.insert(0, say(f"{memory} ran out while {stages[-1]}; ", memory_advice(job, stages[-1])))
 
         try:
             with log_path.open("w+b") as log, waiting(self.listener, stages[0]):
@@ -236,7 +237,7 @@ class Trainer:
         if out_of_memory and out_of_memory[0] in attempts:
             return attempts[out_of_memory[0]]
         if errors or status:
-            raise TrainingError(errors[0] if errors else _exit_message(job, status, stages[-1], log_path))
+            raise TrainingError(from_stored(errors[0]) if errors else _exit_message(job, status, stages[-1], log_path))
         return None
 
 
@@ -252,9 +253,11 @@ def _with_earlier_limits(job: Job) -> Job:
 def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
     if status != -signal.SIGKILL:
         advice = shared_memory_advice() if status == -signal.SIGBUS else None  # the signal for a full /dev/shm
-        return f"the process that trains ended ({status}) while {stage}; see {log}" + (f"; {advice}" if advice else "")
+        return f"the process that trains ended ({status}) while {stage}; see {log}" + (
+            say("; ", advice) if advice else ""
+        )
     advice = memory_advice(job, stage)
-    return f"the process that trains was killed while {stage}, as the system does when memory runs out; {advice}"
+    return say(f"the process that trains was killed while {stage}, as the system does when memory runs out; ", advice)
 
 
 _MAX_UNCHANGED_RESTARTS = 2
@@ -385,18 +388,9 @@ class PhaseRunner:
         settings["stop_after_code"] = plan.stop_after_code and style is PromptStyle.CHAT
 
         self.process.close()  # the teacher may need the student's memory
-        runner = replace(self, listener=self._tell_of_teacher, process=SamplingProcess())
-        with closing(runner.process), teacher_errors(ModelError, asked_with(style)), teacher_errors(PhaseFailed):
+        runner = replace(self, listener=with_wording(self.listener, TEACHER), process=SamplingProcess())
+        with closing(runner.process), TEACHER.errors(ModelError, asked_with(style)), TEACHER.errors(PhaseFailed):
             runner._execute(settings, plan.drawn.samples, output, rounds, for_training=True)
-
-    def _tell_of_teacher(self, event: Event) -> None:
-        """Pass an event on, with advice that works for the teacher."""
-        if isinstance(event, Note):
-            event = replace(event, text=for_teacher(event.text))
-        elif isinstance(event, Finished):
-            caveats = (replace(caveat, advice=for_teacher(caveat.advice)) for caveat in event.result.caveats)
-            event = Finished(event.result.with_caveats(caveats))
-        self.listener(event)
 
     def _is_done(self, output: Path) -> bool:
         return is_complete(output) and _has_current_ids(output) and not self._needs_rejudging(output)
@@ -465,17 +459,17 @@ class PhaseRunner:
         def listener(event: Event) -> None:
             nonlocal failure
             if isinstance(event, Note) and not self.cancel.is_set():  # only the training knows whether it stops
-                event = replace(event, text=event.text.removesuffix(f"; {HOW_TO_RESUME}"))
+                event = replace(event, text=without_ending(event.text, f"; {HOW_TO_RESUME}"))
             if isinstance(event, Note) and event.kind in (NoteKind.STOPPED_EARLY, NoteKind.NEEDS_NEW_RUN):
                 error = PhaseNeedsNewRun if event.kind is NoteKind.NEEDS_NEW_RUN else PhaseFailed
-                failure = error(f"{output} is not complete: {event.text.removeprefix(STOPPED_EARLY_NOTE)}")
+                failure = error(event.text.replace(STOPPED_EARLY_NOTE, f"{output} is not complete: ", 1))
             else:
                 self.listener(event)
 
         try:
             result = self.process.run(spec, rounds, listener, self.cancel)
         except RunKilled as killed:
-            raise PhaseFailed(f"{output} is not complete: {killed}") from killed
+            raise PhaseFailed(f"{output} is not complete: ", killed) from killed
         if result.total_missing:
             raise failure
         return result
