@@ -233,6 +233,7 @@ def test_the_advice_of_a_function_names_only_its_keywords(
 SOURCE = Path(hf.__file__).parent
 # Python has no function for these, or they name the keyword themselves.
 NOT_CONVERTED = (
+    "settings/",  # the help of the options
     *("cli/", "report/", "legacy/", "rewards/", "integrations/serve/", "data/audit/", "data/strengthen/"),
     *("experiments/checkpoints.py", "training/exporting/model.py", "results/reading/inspecting.py"),
     *("verifiers/inside/", "verifiers/python/two_passes.py"),
