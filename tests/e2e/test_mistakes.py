@@ -138,7 +138,6 @@ def test_an_output_directory_that_may_not_be_written(ready: CommandLine) -> None
     [
         ("--temperature", "0.2", "temperature"),
         ("--seed", "7", "seed"),
-        ("--time-limit", "9", "cpu_s"),
         ("--max-tokens", "9", "max_tokens"),
     ],
 )
@@ -150,6 +149,14 @@ def test_another_run_is_there(ready: CommandLine, option: str, value: str, diffe
     assert difference in answer.complaint
     assert "--fresh" in answer.complaint
     assert (ready.directory / "x.samples.jsonl").read_bytes() == before
+
+
+def test_another_time_limit_judges_again_and_keeps_a_backup(ready: CommandLine) -> None:
+    assert ready(*changed("--output", "x.json")).status == 0
+    before = (ready.directory / "x.samples.jsonl").read_bytes()
+    answer = ready(*changed("--time-limit", "9"), "--output", "x.json")
+    assert (answer.status, "judged again, because the judge has changed" in answer.err) == (0, True)
+    assert (ready.directory / "x.samples.jsonl.old-1").read_bytes() == before
 
 
 def test_a_samples_file_without_its_run(ready: CommandLine) -> None:

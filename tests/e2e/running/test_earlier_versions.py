@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.extended, pytest.mark.one_process]
 FIRST, SECOND, THIRD, FOURTH, FIFTH = "240e8ef", "19019d6", "aed6375", "a877dbe6", "f7b5bedd"
 SIXTH, SEVENTH, EIGHTH, NINTH, TENTH = "da57dca7", "d936599d", "d5d0bd8a", "21c1076b", "0fbd5d7a"
 ELEVENTH, TWELFTH, THIRTEENTH = "a53b244d", "dd3f2a27", "b5c4e4626"
-AGAIN = "the stored samples are judged again"
+AGAIN = "judged again, because the tests have changed, or this version reads the problems differently"
 
 
 @pytest.fixture

@@ -136,7 +136,7 @@ def test_a_problem_says_how_it_is_sampled(ready: CommandLine, server: Server) ->
     ready.write("problems.jsonl", PROBLEMS[0], {**PROBLEMS[1], **own, "max_tokens": 10})
     command = ("benchmark", "run", "--model", server.url, "--prompts", "problems.jsonl", "--output", "x.json")
     more = ("--samples", "1", "--temperature", "0.3", "--think-budget", "90", "--system-prompt", "Be long.")
-    assert "prompt or sampling of 1 problem, such as 'p1'" in ready(*command, *more).complaint
+    assert "1 problem needs new answers, because the prompt has changed ('p1')" in ready(*command, *more).err
 
 
 def test_thinking_that_was_cut_is_no_answer(ready: CommandLine) -> None:

@@ -125,8 +125,7 @@ def test_a_missing_package_is_named_and_an_environment_has_it(halo: CommandLine)
     assert words in (halo.directory / "r.html").read_text()
     assert "packages" not in halo.json("r.json")["run"]
     assert "packages.greeting" not in halo(*command).err
-    assert 'greeting: absent there, "1.2" now' in halo(*command, "--python", "env").complaint
-    assert halo(*command, "--python", "env", "--fresh").status == 0
+    assert 'greeting: absent there, "1.2" now' in halo(*command, "--python", "env").err
     result = halo.json("r.json")
     assert result["outcomes"] == {"accepted": 1, "wrong_answer": 1}
     assert result["run"]["packages"] == {"greeting": "1.2"}

@@ -135,7 +135,7 @@ def test_a_wrong_name_is_found_before_the_run(name: str, says: str) -> None:
 
 
 def test_a_wrong_key_is_found_before_the_run() -> None:
-    with running(SERVICES["Azure"]) as server, pytest.raises(ModelError, match="no such key; give it a key"):
+    with running(SERVICES["Azure"]) as server, pytest.raises(ModelError, match="no such key; give it a valid key"):
         SingleTurn(OpenAIEngine(parse_address(server.url, {}), SamplingSettings(), key="wrong"))
 
 

@@ -103,7 +103,8 @@ def test_the_limit_counts_earlier_samples_without_prices_and_later_tries() -> No
 def test_broken_answers_count_against_the_limit() -> None:
     with serving(lambda number, body: stream(*(delta(content=str(n)) for n in range(1000)))) as server:
         result, _ = run(model=server.url, max_cost=0.25, **PRICES)
-    assert len(server.asked) <= 4
+    # The short requests find out whether the server can continue an answer.
+    assert [one.body["max_tokens"] for one in server.asked if one.body["max_tokens"] > 32] == [36_864]
     assert result.samples.total == 0
 
 
