@@ -99,6 +99,7 @@ class Noisy:
     booked: float = math.inf
     draw: random.Random = field(default_factory=lambda: random.Random(0), repr=False)
     paid: Counter[str] = field(default_factory=Counter, repr=False)
+    drawn: Counter[str] = field(default_factory=Counter, repr=False)  # those of `paid` that continue no earlier text
     _taken: list[tuple[float, int]] = field(default_factory=list, repr=False)
 
     def __call__(self, number: int, body: Body) -> Act:
@@ -118,7 +119,9 @@ class Noisy:
         if not (isinstance(act.content, bytes) and b"choices" in act.content):
             return act
         question = body["messages"][0]["content"]
-        self.paid[question] += "OK" not in str(body) and body.get("max_tokens", math.inf) > 32
+        is_paid = "OK" not in str(body) and body.get("max_tokens", math.inf) > 32
+        self.paid[question] += is_paid
+        self.drawn[question] += is_paid and body["messages"][-1]["role"] != "assistant"
         if self.draw.random() < self.broken:
             events = act.content.split(b"\n\n")
             return replace(act, content=b"\n\n".join(events[: self.draw.randrange(len(events))]))

@@ -51,14 +51,17 @@ class Continuation:
         """All samples of a request. The reply to a prompt with a cut answer has the whole text."""
         prompt = replace(request.prompt, written=None, running=request.prompt.running or RunningAnswers())
         if request.prompt.written is not None:
-            return [await self._resumed(prompt, request.prompt.written)]
+            return [await self._resumed(prompt, request.prompt.written, self._requester.new_budget())]
 
+        return await self._answer_within(self._requester.new_budget(), replace(request, prompt=prompt))
+
+    async def _answer_within(self, budget: Budget, request: Request) -> list[Reply]:
+        prompt = request.prompt
         await self._all_prepared.wait()
-        budget = self._requester.new_budget()
         try:
-            drafts = await self._requester.answer(replace(request, prompt=prompt), budget, self._keeper(prompt))
+            drafts = await self._requester.answer(request, budget, self._keeper(prompt))
         except Interrupted as broken:
-            return await self._after_break(prompt, request.indices, broken)
+            return await self._after_break(prompt, request.indices, broken, budget)
         return [await self._marked(prompt, draft, replace(budget)) for draft in drafts]
 
     def _keeper(self, prompt: Prompt) -> Keeper:
@@ -68,14 +71,14 @@ class Continuation:
 
         return can_continue
 
-    async def _after_break(self, prompt: Prompt, indices: range, broken: Interrupted) -> list[Reply]:
-        """The samples of a broken stream, each from a request of its own."""
+    async def _after_break(self, prompt: Prompt, indices: range, broken: Interrupted, budget: Budget) -> list[Reply]:
+        """The samples of a broken stream, each from a request of its own, with the attempts that are left."""
         kept = {answer.index: answer for answer in broken.answers}
 
         async def sample(index: int) -> Reply:
             if index not in kept:
-                return (await self.answer(Request(prompt, index)))[0]
-            return await self._resumed(prompt, as_written(kept[index]))
+                return (await self._answer_within(replace(budget), Request(prompt, index)))[0]
+            return await self._resumed(prompt, as_written(kept[index]), replace(budget))
 
         replies = []
         for result in await asyncio.gather(*map(sample, indices), return_exceptions=True):
@@ -84,8 +87,7 @@ class Continuation:
             replies.append(result)
         return replies
 
-    async def _resumed(self, prompt: Prompt, written: Reply) -> Reply:
-        budget = self._requester.new_budget()
+    async def _resumed(self, prompt: Prompt, written: Reply, budget: Budget) -> Reply:
         prepared = await self._prepared(prompt, written)
         draft = None if prepared is None else await self._continued(prompt, prepared, budget)
         return await self._marked(prompt, draft or await self._not_continued(prompt, written, budget), budget)

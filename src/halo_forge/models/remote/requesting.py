@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import secrets
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -203,13 +204,14 @@ class Requester:
             drafts.append(draft)
         return drafts
 
-    async def ask_once(self, prompt: Prompt, max_tokens: int) -> Choice | None:
+    async def ask_once(self, prompt: Prompt, max_tokens: int, attempts: float = math.inf) -> Choice | None:
         """A short answer that tests the server; ``None`` if the server does not give one."""
         await self._fit_context(prompt)
         request = Request(prompt)
         try:
             async with self._throttle.slot():  # or it would break an answer that has to run alone
-                return await self._sender(self.format).short_answer(request, max_tokens, self._refusal_test(request))
+                test = self._refusal_test(request)
+                return await self._sender(self.format).short_answer(request, max_tokens, test, attempts)
         except (RequestRejected, NoAnswer, Refused):
             return None
 
@@ -219,7 +221,8 @@ class Requester:
         answer_tokens = tokens_left(prompt, self.settings, self.format.style)
         in_proportion = max(_MIN_QUESTION_TOKENS, _ANSWERS_PER_QUESTION * answer_tokens)
         limits = (max_tokens, self.limits.cap, context and context // 2, affordable, in_proportion)
-        return await self.ask_once(prompt, min(filter(None, limits)))
+        # A quota of tokens may never let this question through, and answers wait for it.
+        return await self.ask_once(prompt, min(filter(None, limits)), self._client.retry.max_attempts)
 
     async def _with_marked_thinking(self, prompt: Prompt, fmt: RequestFormat, choices: list[Choice]) -> list[Choice]:
         if fmt.style is not PromptStyle.CHAT:

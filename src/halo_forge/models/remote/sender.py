@@ -20,7 +20,14 @@ from halo_forge.models.remote.discovery import servers
 from halo_forge.models.remote.discovery.listed_prices import Pricing
 from halo_forge.models.remote.discovery.opened_thinking import OpenedThinking
 from halo_forge.models.remote.early_stop import EarlyStop, StreamWatch
-from halo_forge.models.remote.failures import Failure, RequestRejected, TransientError, is_server_error, may_be_billed
+from halo_forge.models.remote.failures import (
+    Failure,
+    NoAnswer,
+    RequestRejected,
+    TransientError,
+    is_server_error,
+    may_be_billed,
+)
 from halo_forge.models.remote.refusals import RefusalTest
 from halo_forge.models.remote.running import StreamReport
 from halo_forge.models.remote.server_kinds import OLLAMA
@@ -124,13 +131,17 @@ class Sender:
             return None if rejected.hit_limit_in_thinking else rejected  # then the model did run
         return None
 
-    async def short_answer(self, request: Request, max_tokens: int, test: RefusalTest) -> Choice:
-        """A few tokens that test the server. Temporary errors are retried."""
+    async def short_answer(
+        self, request: Request, max_tokens: int, test: RefusalTest, attempts: float = math.inf
+    ) -> Choice:
+        """A few tokens that test the server. Temporary errors are retried, in at most so many `attempts`."""
         backoff = self.backoff(request)
         while True:
             try:
                 return (await self.send(replace(request, count=1), max_tokens, is_test=True))[0]
             except TransientError as error:
+                if (attempts := attempts - 1) <= 0:
+                    raise NoAnswer(f"the server failed each time it was asked: {error}") from error
                 await test.record_failure(error)
                 await backoff.wait(error)
 

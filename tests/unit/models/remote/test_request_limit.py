@@ -84,10 +84,10 @@ def whole_answers(noisy: Noisy, listed: dict[str, Any], lengths: list[int], temp
     verdicts: dict[str, bool] = {}
     with serving(noisy, **listed) as server:
         for _ in range(3):
-            noisy.paid.clear()
+            noisy.drawn.clear()
             missing = [problem for problem in problems if problem.id not in verdicts]
             samples = ask(server, missing, retry=replace(HASTY, max_attempts=10), temperature=temperature, **DEFAULT)
-            assert max(noisy.paid.values(), default=0) <= HASTY.max_failed_answers
+            assert max(noisy.drawn.values(), default=0) <= HASTY.max_failed_answers
             verdicts |= {sample.problem_id: sample.text.endswith(RIGHT) for sample in samples if sample.error is None}
     return verdicts
 
