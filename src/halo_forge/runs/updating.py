@@ -50,6 +50,8 @@ from halo_forge.types.events import Note
 from halo_forge.verifiers.config import read_record
 from halo_forge.version import FIRST_PROMPT_REVISION
 
+REPEAT_THE_RUN = "repeat the command that made the run"  # for whatever needs the model
+
 
 class UpdateSpec(RunSpec, frozen=True):
     """The judging of the run whose result is at ``output``. Its settings of the model are not used."""
@@ -101,7 +103,7 @@ def update_spec(result: Result, options: Mapping[str, Any]) -> Iterator[UpdateSp
         try:
             yield spec.model_copy(update=counts | tries)
         except UnknownProblem as error:
-            raise UnknownProblem(f"{error} (if you have removed it, repeat the command that made the run)") from None
+            raise UnknownProblem(f"{error} (if you have removed it, {REPEAT_THE_RUN})") from None
 
 
 def in_order_of_run(problems: ProblemSet, spec: RunSpec) -> ProblemSet:
@@ -214,7 +216,7 @@ class UpdateWork(RunWork):
         notes = []
         if (missing := self.total - self.judgeable.count(store.judged_keys)) and self.order is None:
             what = pluralise(missing, "sample needs", "samples need")
-            notes.append(Note(f"note: {what} the model; repeat the command that made the run"))
+            notes.append(Note(f"note: {what} the model; {REPEAT_THE_RUN}"))
 
         caveats = tuple(caveat for caveat in self.earlier.caveats if caveat_kind(caveat.kind).is_about_model)
         return WorkDone(
@@ -222,7 +224,7 @@ class UpdateWork(RunWork):
             caveats=caveats,
             notes=tuple(notes),
             has_time_limit=bool(self.earlier.ended_at_time_limit),
-            advice="repeat the command that made the run" if lost or missing or spec.max_tries > 1 else None,
+            advice=REPEAT_THE_RUN if lost or missing or spec.max_tries > 1 else None,
         )
 
     def adjusted(self, result: Result) -> Result:

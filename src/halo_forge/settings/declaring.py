@@ -135,10 +135,8 @@ def group[Group](cls: type[Group]) -> type[Group]:
     """Make a class of settings a dataclass that specs and commands can inherit. It has no instances of its own."""
     annotations = inspect.get_annotations(cls, eval_str=True)
     own = {name: replace(vars(cls)[name], annotation=annotation) for name, annotation in annotations.items()}
-    for (
-        name,
-        one,
-    ) in own.items():  # a factory leaves no class attribute, which pydantic would prefer to a spec's default
+    for name, one in own.items():
+        # A factory leaves no class attribute, which pydantic would prefer to a spec's default.
         setattr(cls, name, field(default_factory=lambda default=one.default: default))  # type: ignore[misc]
     cls._settings = own  # type: ignore[attr-defined]
     return dataclass(frozen=True, kw_only=True, init=False, eq=False, repr=False)(cls)

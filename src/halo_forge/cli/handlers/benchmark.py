@@ -39,7 +39,7 @@ from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_folder
 from halo_forge.runs.dry_run import dry_run
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
-from halo_forge.runs.updating import update_spec
+from halo_forge.runs.updating import REPEAT_THE_RUN, update_spec
 from halo_forge.store import RunFiles
 from halo_forge.types.events import Note
 
@@ -105,7 +105,7 @@ def _update(before: Result, settings: Mapping[str, Any]) -> int:
     out().print(f"{quote_path(after.path)}: pass@1 was {old}, and is {new}{rest}", soft_wrap=True)
     if rest and (later := after.total_missing - after.missing):
         what = pluralise(later, "later try needs", "later tries need")
-        note(f"note: {what} the model; repeat the command that made the run")
+        note(f"note: {what} the model; {REPEAT_THE_RUN}")
     if after.why_invalid is not None:
         Display(err())(Note.warning(f"{quote_path(after.path)}: {after.why_invalid}"))
     return _exit_status(after)
