@@ -23,6 +23,7 @@ from typing import Any
 
 from halo_forge._util.processes.child import Child
 from halo_forge._util.processes.closing import Closeable, on_failure
+from halo_forge._util.processes.exiting import skip_collection_at_exit
 from halo_forge._util.processes.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge._util.processes.signals import stop_signals
 from halo_forge.advice import with_advice_of
@@ -229,4 +230,5 @@ def _serve(descriptor: int, task: str) -> None:
 
 
 if __name__ == "__main__":
+    skip_collection_at_exit()
     _serve(int(sys.argv[1]), sys.argv[2])
