@@ -128,14 +128,22 @@ def sign_flip(a: Counts, b: Counts, k: int, groups: Sequence[Hashable] | None = 
         return _permutation_test(score_gaps(a, b, k), groups)
     nonzero = [gap for gap in map(sum, by_group(gaps, groups)) if gap]
     if len({abs(gap) for gap in nonzero}) == 1:  # all have the same size, so only their signs count
-        from scipy.stats import binomtest
-
-        return float(binomtest(sum(gap > 0 for gap in nonzero), len(nonzero)).pvalue), Method.MCNEMAR
+        return _sign_test(sum(gap > 0 for gap in nonzero), sum(gap < 0 for gap in nonzero)), Method.MCNEMAR
     # The sum of +-|d| is at least as far from 0 as the observed one if the terms of one sign add up to at most this.
     limit = (sum(map(abs, nonzero)) - abs(sum(nonzero))) // 2
     if limit > _MAX_CELLS or limit * len(nonzero) > _MAX_ADDITIONS:
         return _permutation_test(score_gaps(a, b, k), groups)
     return lower_tail(sorted(map(abs, nonzero)), limit), Method.EXACT
+
+
+def _sign_test(above: int, below: int) -> float:
+    """The p-value of `scipy.stats.binomtest`, which takes a second to import and a millisecond for each call."""
+    fewer, more = sorted((above, below))
+    if more - fewer <= 1:  # no split is more even
+        return 1.0
+    from scipy.special import betainc
+
+    return 2 * float(betainc(more, fewer + 1, 0.5))
 
 
 def lower_tail(sizes: list[int], limit: int) -> float:
