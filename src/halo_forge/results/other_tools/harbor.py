@@ -78,7 +78,8 @@ def job_folder(path: Path) -> Path | None:
         if "n_total_trials" in read_document(folder / _RESULT):
             return folder
     with suppress(OSError, ValueError):  # a job whose own file is missing or damaged must not go unnoticed
-        if "task_checksum" in read_document(next(folder.glob(f"*/{_RESULT}"), folder)):
+        trial = next(folder.glob(f"*/{_RESULT}"), None)
+        if trial is not None and "task_checksum" in read_document(trial):
             return folder
     return None
 
