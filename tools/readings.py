@@ -21,7 +21,7 @@ from pathlib import Path
 from halo_forge.errors import UserError
 from halo_forge.judge.opening import open_judge
 from halo_forge.problems import load_problems
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.store import RunFiles
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm
 from halo_forge.verifiers.base import Verifier

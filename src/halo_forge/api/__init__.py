@@ -17,7 +17,7 @@ from halo_forge.advice import Keywords, say
 from halo_forge.api import signatures
 from halo_forge.api.signatures import Contender, Exported, PathLike, Prompts, SuiteFile, SuiteKeywords
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
-from halo_forge.errors import UserError, first_few, quote_path
+from halo_forge.errors import UserError
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.models.function import ModelFunction
 from halo_forge.models.messages import without_none
@@ -86,22 +86,6 @@ def score(samples: PathLike, prompts: Prompts, *, dry_run: bool = False, **setti
     if not isinstance(samples, str | os.PathLike):
         raise UserError(f"samples has the type {type(samples).__name__}; give a file or a folder of samples")
     return _execute_run(_RESUME_HINT, dry_run, samples_file=samples, prompts=prompts, **settings)
-
-
-def load_result(path: PathLike) -> Result:
-    """Read a stored result: a result file, a job of Harbor or Pier, or a log of Inspect.
-
-    Raises:
-        UserError: `path` has no result, or several.
-    """
-    if not isinstance(path, str | os.PathLike):
-        raise UserError(f"path has the type {type(path).__name__}; give the file of a result")
-    results, notes = find.load_results([os.path.expanduser(path)], imports=True)
-    if len(results) != 1:
-        found = first_few([quote_path(result.path) for result in results] or notes, 3) or "none"
-        advice = "name a single one, or read all with load_results"
-        raise UserError(f"{quote_path(os.fspath(path))} has {len(results)} results ({found}); {advice}")
-    return results[0]
 
 
 def load_results(*paths: PathLike) -> Results:

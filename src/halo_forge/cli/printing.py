@@ -23,8 +23,9 @@ from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal import comparison as comparison_terminal
 from halo_forge.report.terminal.code_changes import code_change_lines
 from halo_forge.report.terminal.comparison import gate_texts
-from halo_forge.report.terminal.result import plain_table, render
+from halo_forge.report.terminal.result import render
 from halo_forge.report.terminal.samples import ProblemView, overview_parts
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.results.reading.find import is_shell_pattern
 from halo_forge.results.reading.inspecting import Overview, overview_of, samples_in
 from halo_forge.results.revisions import OTHER_REVISION, judging_options

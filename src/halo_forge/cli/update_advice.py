@@ -18,7 +18,7 @@ from halo_forge.errors import (
 from halo_forge.host import program
 from halo_forge.problems.task_edits import EDITS_FILE
 from halo_forge.report.terminal.progress import Display
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.reading.newer_edits import update_command, with_newer_edits
 from halo_forge.results.schema import Result
 from halo_forge.types.events import Note

@@ -13,7 +13,7 @@ CURRENT_WORDING = ContextVar[Wording | None]("wording", default=None)
 
 @contextmanager
 def as_current_command(wording: Wording) -> Iterator[None]:
-    """Word the errors of the block, and the events that it passes through `halo_forge.cli.terminal.for_command`."""
+    """Word the errors of the block, and the events that it passes through `halo_forge.cli.work_output.for_command`."""
     token = CURRENT_WORDING.set(wording)
     try:
         with wording.errors():

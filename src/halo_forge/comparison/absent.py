@@ -18,7 +18,7 @@ from halo_forge.comparison.types import Absent, Comparison, Row
 from halo_forge.errors import HOW_TO_RESUME, ResultFileError, pluralise
 from halo_forge.results.caveats.missing_work import NO_TIME_FOR_A_SCORE
 from halo_forge.results.reading.find import ResultSource, entries_under, load_results, with_unique_names
-from halo_forge.results.reading.unfinished import files_of_run
+from halo_forge.results.reading.run_state import files_of_run
 from halo_forge.results.schema import Result
 from halo_forge.store.suite import STATE_FILE, CellState, Status, StoredSuite, read_suite_in, suite_with
 from halo_forge.types.events import WarningText

@@ -18,7 +18,7 @@ from halo_forge.results.reading.find import (
     results_in_subfolders,
     with_unique_names,
 )
-from halo_forge.results.reading.unfinished import files_of_run
+from halo_forge.results.reading.run_state import files_of_run
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order, is_greedy, stage_numbers
 

@@ -21,8 +21,8 @@ from halo_forge.experiments.suite_file import Suite, read_suite
 from halo_forge.host import shell_quote
 from halo_forge.models.weights.directories import has_whole_weights, recorded_origin, step_of
 from halo_forge.models.weights.trainer_log import STATE_FILE
-from halo_forge.results import load_results
 from halo_forge.results.reading.companion_files import files_of_result
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.revisions import has_other_revision
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import BASE

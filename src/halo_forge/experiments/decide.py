@@ -49,7 +49,7 @@ from halo_forge.problems import ProblemSet
 from halo_forge.report.content.agent_text import is_agent
 from halo_forge.report.content.numbers import format_points
 from halo_forge.report.terminal.decision import to_json
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.revisions import (
     describe_judges,

@@ -30,7 +30,7 @@ from halo_forge.models.remote.connecting.address import as_short_name, as_url, s
 from halo_forge.models.weights.directories import model_directory
 from halo_forge.problems import registry
 from halo_forge.problems.sets.benchmarks import BENCHMARKS
-from halo_forge.results.reading.unfinished import files_of_run
+from halo_forge.results.reading.run_state import files_of_run
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.from_model.overlay import read_overlay
 from halo_forge.runs.session.costs import is_free, without_needless_limits

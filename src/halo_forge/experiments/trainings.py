@@ -19,7 +19,7 @@ from halo_forge.experiments.checkpoints import as_suite, default_output, measure
 from halo_forge.experiments.suite import declare_files
 from halo_forge.experiments.suite_file import Suite
 from halo_forge.models.weights.directories import step_of
-from halo_forge.results.reading.unfinished import files_of_run
+from halo_forge.results.reading.run_state import files_of_run
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import BASE
 from halo_forge.runs.fields import parse_metrics

@@ -11,6 +11,7 @@ OFFERED = """
     content.agent_text content.caveat_text content.listing content.numbers content.plan_text content.raft_text
     content.ranking_text content.sections.provenance content.training_plan_text files.atif files.comparison_formats
     files.figures files.table_formats html notebook terminal.code_changes terminal.comparison terminal.console
-    terminal.decision terminal.progress terminal.raft terminal.result terminal.samples terminal.sentences tracking.base
-    tracking.logged tracking.post tracking.record view.catalogue view.server view.site
+    terminal.decision terminal.markdown terminal.progress terminal.raft terminal.result terminal.samples
+    terminal.sentences terminal.tables tracking.base tracking.logged tracking.post tracking.record view.catalogue
+    view.server view.site
 """

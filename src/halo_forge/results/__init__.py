@@ -11,15 +11,10 @@ summary of a RAFT run, and `swe_bench` an official report.
 Nothing is written or printed here.
 """
 
-from halo_forge.results.reading.companion_files import evidence_of
-from halo_forge.results.reading.find import load_results
-
 OFFERED = """
     causes.counts causes.error_line causes.naming caveats.finding caveats.limit_advice caveats.missing_work
     caveats.tests failure_facts hardware.devices hardware.figures hardware.reserved hardware.sampler hardware.session
     near_misses other_tools other_tools.harbor other_tools.trials raft_run reading.companion_files reading.find
-    reading.inspecting reading.newer_edits reading.programs reading.stored_causes reading.unfinished reading.unjudged
-    result_file revisions schema shortening stages summary swe_bench tries
+    reading.inspecting reading.newer_edits reading.programs reading.run_state reading.stored_causes reading.unfinished
+    reading.unjudged result_file revisions schema shortening stages summary swe_bench tries
 """
-
-__all__ = ["evidence_of", "load_results"]

@@ -22,12 +22,11 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.problems.own_files.loaders import refuse_stored_loader
 from halo_forge.problems.records.keys import Keys
-from halo_forge.results import load_results
 from halo_forge.results.caveats.finding import with_problem_count
 from halo_forge.results.hardware.session import encode_session
 from halo_forge.results.reading.companion_files import files_of_result, verdict_mismatch
-from halo_forge.results.reading.find import is_shell_pattern
-from halo_forge.results.reading.unfinished import files_of_run
+from halo_forge.results.reading.find import is_shell_pattern, load_results
+from halo_forge.results.reading.run_state import files_of_run
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, instance_ids, official_folder

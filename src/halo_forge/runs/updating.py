@@ -19,9 +19,9 @@ from halo_forge.host import local_path
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.own_files.loaders import refuse_stored_loader
 from halo_forge.problems.registry import is_known_set
-from halo_forge.results import load_results
 from halo_forge.results.hardware.figures import for_solved
 from halo_forge.results.reading.companion_files import files_of_result
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.reading.newer_edits import tasks_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.from_model.model_request import ModelRequest

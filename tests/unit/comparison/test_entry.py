@@ -12,7 +12,7 @@ from halo_forge.comparison import Comparison, Leaderboard, Rule, compare, gather
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.errors import UserError
 from halo_forge.metrics import Metric
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order
 from halo_forge.store import RunFiles

@@ -14,7 +14,7 @@ from halo_forge.comparison.interim import Evidence, Look, Question
 from halo_forge.comparison.resources import RESOURCES, trade_offs
 from halo_forge.report.files import table_formats
 from halo_forge.report.terminal import decision as decision_text
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 from support.results.comparing import changed, write_result

@@ -26,7 +26,7 @@ from halo_forge.experiments.checkpoints import (
 )
 from halo_forge.experiments.suite_file import Suite, read_suite
 from halo_forge.models.base import ModelInfo
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.schema import Result
 from halo_forge.types.events import Event, Listener, Note, Planned, Progress
 from support.results.comparing import RUN, write_result

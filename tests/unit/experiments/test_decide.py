@@ -33,7 +33,7 @@ from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.problems import load_problems
 from halo_forge.report.terminal.decision import to_markdown
 from halo_forge.report.terminal.result import render
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.runs.estimates.precision import half_width, smallest_difference

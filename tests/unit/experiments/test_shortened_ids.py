@@ -15,7 +15,8 @@ from halo_forge.errors import UserError
 from halo_forge.experiments.decide import decide
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.report.html import evidences_of, to_html, to_served_html
-from halo_forge.results import evidence_of, load_results
+from halo_forge.results.reading.companion_files import evidence_of
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.reading.inspecting import samples_of
 from halo_forge.training.exporting.sources import load_sources
 from halo_forge.training.exporting.spec import ExportSpec

@@ -23,7 +23,7 @@ from halo_forge.report.files.comparison_formats import to_csv, to_json
 from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.terminal.comparison import render, render_leaderboard
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.store.order import SampleOrder
 from halo_forge.store.suite import STATE_FILE, Status, read_suite_in
 from halo_forge.types.events import Event, Listener, Note, Progress, ignore

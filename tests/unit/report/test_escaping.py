@@ -18,7 +18,7 @@ from halo_forge.report.files.comparison_formats import to_csv
 from halo_forge.report.files.figures import _pass_at_k_figure, figures
 from halo_forge.report.files.table_formats import to_latex, to_markdown
 from halo_forge.report.terminal.console import TextConsole
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.types import Estimate
 from support.results.comparing import discordant, result

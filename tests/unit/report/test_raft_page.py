@@ -15,7 +15,8 @@ import pytest
 from rich.console import Console
 
 from halo_forge.cli.commands.benchmark import ReportOptions
-from halo_forge.cli.handlers.report import find_summary, report_raft
+from halo_forge.cli.handlers.report import find_summary
+from halo_forge.cli.handlers.report_raft import report_raft
 from halo_forge.errors import ResultFileError, UserError
 from halo_forge.report.content.raft_text import dropped_table
 from halo_forge.report.html import raft_to_html

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import ResultFileError
-from halo_forge.results import load_results
 from halo_forge.results.reading.companion_files import evidence_of
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.types import JSONObject
 from support.results.comparing import write_result

@@ -16,8 +16,8 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.files.atif import episodes_of
 from halo_forge.report.terminal.samples import ProblemView
 from halo_forge.report.view.reader import RunReader
-from halo_forge.results import evidence_of, load_results
-from halo_forge.results.reading.companion_files import stored_outlines
+from halo_forge.results.reading.companion_files import evidence_of, stored_outlines
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.reading.inspecting import overview_of, samples_in, samples_of
 from halo_forge.results.schema import AgentCount, LaterTry, ProblemCount, Result, RunState, TokenCount, Unfinished
 from halo_forge.results.tries import AfterTries

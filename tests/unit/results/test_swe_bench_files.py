@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.errors import ResultFileError
 from halo_forge.problems.base import ProblemSet
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_files

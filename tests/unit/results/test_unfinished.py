@@ -17,10 +17,11 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.content.tries_text import gain_lines
 from halo_forge.report.html import evidences_of, to_html
 from halo_forge.report.view.catalogue import Catalogue
-from halo_forge.results import load_results
 from halo_forge.results.reading.companion_files import evidence_of
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.reading.inspecting import overview_of, samples_of
-from halo_forge.results.reading.unfinished import Restart, RunWatch, files_of_run, read_unfinished, state_of
+from halo_forge.results.reading.run_state import files_of_run, state_of
+from halo_forge.results.reading.unfinished import Restart, RunWatch, read_unfinished
 from halo_forge.results.schema import Result, RunState, Unfinished
 from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, RunFiles, RunStore

@@ -16,7 +16,7 @@ import pytest
 from halo_forge.errors import Cancelled, EngineError, ModelError, PhaseFailed
 from halo_forge.models import registry
 from halo_forge.problems import load_problems
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.runs.execute import execute
 from halo_forge.runs.resuming.identity import problem_hashes
 from halo_forge.runs.session import publish

@@ -10,22 +10,13 @@ from typing import Any
 
 from halo_forge._util.verbose import is_verbose
 from halo_forge.cli import NOT_DONE
+from halo_forge.cli.command_lines import as_suite_command, changed_command
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions, UpdateOptions
 from halo_forge.cli.handlers.hardware import explain_missing_figures, is_hardware_requested
-from halo_forge.cli.terminal import (
-    as_suite_command,
-    changed_command,
-    err,
-    for_command,
-    note,
-    out,
-    print_plan,
-    stoppable,
-    suggest,
-    with_progress,
-)
+from halo_forge.cli.terminal import err, note, out, stoppable, suggest
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
+from halo_forge.cli.work_output import for_command, print_plan, with_progress
 from halo_forge.errors import HOW_TO_RESUME, ResultFileError, UserError, pluralise, quote_path
 from halo_forge.experiments.suite_file import read_suite, within
 from halo_forge.host import program
@@ -33,7 +24,7 @@ from halo_forge.models.hardware.cards import check_launcher
 from halo_forge.report.content.numbers import NO_ESTIMATE, format_percent
 from halo_forge.report.terminal.progress import Display
 from halo_forge.report.terminal.result import next_steps, render
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_folder
 from halo_forge.runs.dry_run import dry_run

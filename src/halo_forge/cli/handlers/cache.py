@@ -18,7 +18,7 @@ from halo_forge.cli.commands.tools import CacheOptions
 from halo_forge.cli.terminal import note, out
 from halo_forge.errors import UserError, pluralise, quote
 from halo_forge.models import built_in
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.tasks.swe_bench import cache as swe_bench
 
 _ALL = "all"

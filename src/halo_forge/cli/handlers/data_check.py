@@ -22,7 +22,7 @@ from halo_forge.problems.checks.shown_tests import shown_tests_warning
 from halo_forge.problems.registry import is_built_in
 from halo_forge.problems.vacuous import with_vacuous_problems
 from halo_forge.report.terminal.progress import Display
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.runs.fields import parse_keys
 from halo_forge.runs.session.failing_references import warn_about_set
 from halo_forge.runs.session.inputs import read_ids

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dataclasses import asdict
 
 from halo_forge.cli.commands.export import DataExportOptions
-from halo_forge.cli.terminal import out, print_json, with_progress
+from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import given_options
+from halo_forge.cli.work_output import print_json, with_progress
 from halo_forge.errors import pluralise
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.training.exporting.data import export_data
 from halo_forge.training.exporting.spec import ExportSpec
 

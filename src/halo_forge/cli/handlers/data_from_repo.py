@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from halo_forge.cli.commands.from_repo import FromRepoOptions
-from halo_forge.cli.terminal import out, with_progress
+from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import given_options
+from halo_forge.cli.work_output import with_progress
 from halo_forge.data.from_repo.build import make_set
 from halo_forge.data.from_repo.folder import LEFT_OUT_FILE
 from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
@@ -12,7 +13,7 @@ from halo_forge.errors import pluralise
 from halo_forge.host import program, shell_quote
 from halo_forge.models.token_limit import ANSWER_TOKENS, USUAL_ANSWER_TOKENS
 from halo_forge.problems import load_problems
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.runs.estimates.planning import estimated_tokens, suitable_max_tokens
 from halo_forge.runs.spec import GAP_MAX_TOKENS
 

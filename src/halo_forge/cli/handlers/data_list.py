@@ -18,10 +18,9 @@ from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.records.gaps import prompt_for_display
 from halo_forge.problems.sets import infilling, swe_bench
 from halo_forge.problems.sets.benchmarks import BENCHMARKS, DATA_SETS
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.runs.fields import parse_keys
 from halo_forge.solvers.prompts import chat_messages
-from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
 from halo_forge.types.calls import OWN_SUITE_START
 
@@ -133,6 +132,8 @@ def _as_asked(problem: Problem) -> dict[str, str]:
     if problem.suffix is not None:  # the template depends on the model
         return {"prompt": prompt_for_display(problem)}
     if problem.needs_agent:
+        from halo_forge.tasks.registry import kind_of  # imports the verifiers and the sandbox
+
         return {"prompt": kind_of(problem).describe(problem)}
     messages = chat_messages(problem, SamplingSettings())
     return {"system prompt" if message["role"] == "system" else "prompt": message["content"] for message in messages}

@@ -17,7 +17,7 @@ from halo_forge.data.strengthen.run import StrengthenFiles, open_strengthener, p
 from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems.registry import is_built_in
 from halo_forge.report.terminal.progress import Display
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.runs.session.judging import open_judging
 from halo_forge.runs.session.outputs import file_or_in_folder, safe_name
 from halo_forge.runs.spec import JudgingSettings

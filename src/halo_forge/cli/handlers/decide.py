@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import DecideOptions
-from halo_forge.cli.terminal import out, print_json, print_plan, suggest, with_progress
+from halo_forge.cli.terminal import out, suggest
 from halo_forge.cli.typer_adapter import given_options
+from halo_forge.cli.work_output import print_json, print_plan, with_progress
 from halo_forge.experiments.decide import DECISION_FILE, decide, plan_decision
 from halo_forge.experiments.decide_settings import DecideSettings
 from halo_forge.host import program, shell_join

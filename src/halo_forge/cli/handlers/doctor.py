@@ -26,7 +26,7 @@ from halo_forge.host import container_host, program, with_line_continuations
 from halo_forge.judge.client import default_workers
 from halo_forge.judge.opening import open_judge
 from halo_forge.models.built_in import MODELS, cached
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.sandbox.bubblewrap import BUNDLED_PACKAGE
 from halo_forge.sandbox.registry import FairSandbox, sandbox_advice
 from halo_forge.tasks.dependencies import store

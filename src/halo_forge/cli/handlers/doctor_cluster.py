@@ -10,7 +10,7 @@ from rich.text import Text
 from halo_forge.cli.terminal import out
 from halo_forge.judge.cluster.node import Installation, NodeReport, installed_version, report
 from halo_forge.judge.cluster.ray_process import import_ray_nodes
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.types import Language
 
 

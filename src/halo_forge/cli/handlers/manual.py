@@ -9,8 +9,7 @@ import typer
 
 import halo_forge
 from halo_forge.cli.commands.tools import ManualOptions
-from halo_forge.cli.manual_pages import TerminalPage, search, sections_of, without_marks
-from halo_forge.cli.terminal import out
+from halo_forge.cli.manual_pages import search, sections_of, without_marks
 from halo_forge.errors import UserError, closest, pluralise, quote
 from halo_forge.host import program
 
@@ -90,5 +89,8 @@ def _print_page(text: str) -> None:
     if not sys.stdout.isatty():
         typer.echo(text.encode(), nl=False)  # as UTF-8, which a pipe on Windows would not get by default
         return
+
+    from halo_forge.cli.terminal import out  # only a terminal needs rich
+    from halo_forge.report.terminal.markdown import TerminalPage
 
     out().print(TerminalPage(text), crop=False)

@@ -8,15 +8,16 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge.cli.commands.tools import PullOptions
-from halo_forge.cli.terminal import out, with_progress
+from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import Options
+from halo_forge.cli.work_output import with_progress
 from halo_forge.errors import UserError, stop_if_cancelled
 from halo_forge.host import program, shell_join
 from halo_forge.models.built_in import MODELS, cached
 from halo_forge.models.registry import find_model
 from halo_forge.models.remote.discovery.local_models import running_models
 from halo_forge.models.weights import hub
-from halo_forge.report.terminal.result import plain_table
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.types.events import Listener, waiting
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from halo_forge.cli.commands.export import ModelExportOptions
-from halo_forge.cli.terminal import out, print_json, with_progress
+from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import given_options
+from halo_forge.cli.work_output import print_json, with_progress
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.errors import UserError, option_of
 from halo_forge.experiments.decide import DECISION_FILE

@@ -9,29 +9,21 @@ from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import OutputFormat, ReportOptions
 from halo_forge.cli.printing import note_baseline, print_comparison, print_listing, print_problem, print_result
-from halo_forge.cli.terminal import note, out
+from halo_forge.cli.terminal import note
 from halo_forge.cli.update_advice import note_newer_edits
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import ResultFileError, UserError, option_of, pluralise, quote_path
-from halo_forge.report.content import raft_text
 from halo_forge.report.content.listing import Results
 from halo_forge.report.files.atif import episodes_of, session_id, trajectory
-from halo_forge.report.files.figures import figures, is_our_figure
-from halo_forge.report.html import evidences_of, to_html
-from halo_forge.report.terminal import raft as raft_terminal
-from halo_forge.results import load_results
-from halo_forge.results.raft_run import is_summary
+from halo_forge.results.raft_run import SUMMARY_FILE, is_summary
 from halo_forge.results.reading.companion_files import files_of_result
-from halo_forge.results.reading.find import unfinished_run, with_unique_names
+from halo_forge.results.reading.find import load_results, unfinished_run, with_unique_names
 from halo_forge.results.reading.inspecting import Overview, overview_of_unfinished
 from halo_forge.results.schema import Result
 from halo_forge.runs.fields import parse_ks
 from halo_forge.runs.session.outputs import check_writable, page_output, safe_name, validate_figures_folder, write_file
 from halo_forge.store.lines import encode_document
 from halo_forge.store.ownership import Output, declare, read_document
-from halo_forge.training.raft.outputs import raft_outputs
-from halo_forge.training.raft.page import write_raft_page
-from halo_forge.training.raft.plan import RunPaths
 from halo_forge.types import JSONObject
 
 _MAX_ID_CHARS = 60  # keeps file names below the limit of 255 bytes
@@ -45,6 +37,8 @@ def report_results(options: ReportOptions) -> None:
         _list_results(options)
         return
     if len(options.results) == 1 and (summary := find_summary(options.results[0])) is not None:
+        from halo_forge.cli.handlers.report_raft import report_raft  # imports the training
+
         report_raft(*summary, options)
         return
     _check_options(options)
@@ -175,6 +169,12 @@ def render_reports(
 
 
 def _rendered(comparison: Comparison | Leaderboard, page: Output | None, folder: Path | None) -> dict[Output, bytes]:
+    from halo_forge.report.files.figures import figures, is_our_figure
+    from halo_forge.report.html import (  # imports jinja2 and markdown-it, which a table does without
+        evidences_of,
+        to_html,
+    )
+
     evidences = evidences_of(comparison)
     reports = {} if page is None else {page: to_html(comparison, evidences)}
     if folder is not None:
@@ -202,27 +202,9 @@ def files_of(results: Sequence[Result]) -> list[Path]:
 
 def find_summary(path: str) -> tuple[Path, JSONObject] | None:
     """The RAFT summary in a file or a run's directory. If it is ``None``, loading `path` as results reports errors."""
-    file = RunPaths(Path(path)).summary if Path(path).is_dir() else Path(path)
+    file = Path(path, SUMMARY_FILE) if Path(path).is_dir() else Path(path)
     try:
         data = read_document(file, _MAX_SUMMARY_BYTES)
     except (OSError, ValueError):
         return None
     return (file, data) if is_summary(data) else None
-
-
-def report_raft(file: Path, summary: JSONObject, options: ReportOptions) -> None:
-    """Print a RAFT run's summary, or write its page to ``--html``."""
-    for name in ("figures", "k", "baseline", "force", "atif", "show", "full", "format_"):
-        if getattr(options, name):
-            option, results = option_of(name.rstrip("_")), quote_path(str(file.parent / "baseline.json"))
-            raise UserError(f"{option}: not for a run of RAFT; leave it out, or name the run's results, {results} …")
-    if (page := page_output(options.html)) is None:
-        console = out()
-        with raft_text.summary_errors(file):
-            view = raft_terminal.render(summary, console)
-        console.print(view)
-        return
-    run_files = raft_outputs(RunPaths(file.parent), exports=False)
-    declare(reads=[file, *(output.path for output in run_files)], writes=[page])
-    write_raft_page(page.path, summary, file)
-    note(f"report   {page.path}")

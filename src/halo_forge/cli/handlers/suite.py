@@ -9,9 +9,10 @@ from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import CheckpointsOptions, SuiteOptions
 from halo_forge.cli.options import SamplingOptions
 from halo_forge.cli.printing import note_sampled_gain, print_comparison
-from halo_forge.cli.terminal import err, out, print_plan, with_progress
+from halo_forge.cli.terminal import err, out
 from halo_forge.cli.typer_adapter import given_options, repeated_options, typed_options
 from halo_forge.cli.update_advice import advising_update
+from halo_forge.cli.work_output import print_plan, with_progress
 from halo_forge.errors import UserError, option_of
 from halo_forge.experiments.suite import plan_suite, run_suite
 from halo_forge.experiments.suite_file import Suite, read_suite, suite_of

@@ -7,8 +7,9 @@ from typing import Any
 
 from halo_forge.cli.commands.training import FullOptions, RaftOptions, SftOptions
 from halo_forge.cli.handlers.hardware import explain_missing_gpu
-from halo_forge.cli.terminal import err, out, print_json, print_plan, with_progress
+from halo_forge.cli.terminal import err, out
 from halo_forge.cli.typer_adapter import given_options, typed_options
+from halo_forge.cli.work_output import print_json, print_plan, with_progress
 from halo_forge.experiments.suite_file import read_settings
 from halo_forge.host import program, shell_join
 from halo_forge.models.hardware.cards import check_launcher

@@ -17,7 +17,7 @@ from halo_forge.errors import UserError, os_errors, quote_path
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.report.view.server import HOST, ViewServer
 from halo_forge.report.view.site import Site
-from halo_forge.results.reading.unfinished import files_of_run
+from halo_forge.results.reading.run_state import files_of_run
 
 _DEFAULT_FOLDER = "results"
 _WAIT_FOR_FOLDER_S = 10

@@ -19,8 +19,8 @@ from halo_forge.data.strengthen.records import with_tests
 from halo_forge.errors import UserError, quote_path
 from halo_forge.judge.opening import open_judge
 from halo_forge.problems import ProblemSet
-from halo_forge.results import load_results
 from halo_forge.results.reading.companion_files import files_of_result, with_stored_ids
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.tries import tries_of
 from halo_forge.runs.resuming.digests import verdict_digest
 from halo_forge.runs.session.judging import Judging

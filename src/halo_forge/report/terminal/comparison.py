@@ -49,9 +49,10 @@ from halo_forge.report.content.resource_text import (
 )
 from halo_forge.report.content.sections.causes import stage_section
 from halo_forge.report.escaping import printable
-from halo_forge.report.terminal.result import laid_out, number_table
+from halo_forge.report.terminal.result import laid_out
 from halo_forge.report.terminal.review import review_lines
 from halo_forge.report.terminal.sentences import labelled, with_whole_commands
+from halo_forge.report.terminal.tables import number_table
 
 _MAX_CATEGORY_COLUMNS = 4  # maximum number of results side by side
 _MAX_NAME_WIDTH = 32

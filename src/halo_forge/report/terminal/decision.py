@@ -29,8 +29,8 @@ from halo_forge.report.content.numbers import (
 from halo_forge.report.content.ranking_summary import compared_lines
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.files import comparison_formats
-from halo_forge.report.terminal.result import plain_table
 from halo_forge.report.terminal.sentences import labelled, with_whole_commands
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.types import JSONObject
 from halo_forge.types.caveat_kinds import Severity
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from rich.console import Group, RenderableType
 from rich.table import Table
@@ -21,6 +21,7 @@ from halo_forge.report.content.sections.base import ResultSection
 from halo_forge.report.content.sections.rates import Rates
 from halo_forge.report.terminal.review import review_lines
 from halo_forge.report.terminal.sentences import labelled
+from halo_forge.report.terminal.tables import number_table
 from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.caveats.limit_advice import can_finish, has_cut_thinking, higher_limit
 from halo_forge.results.reading.companion_files import stored_outlines
@@ -165,16 +166,3 @@ def _table(section: ResultSection) -> Table:
     for (name, *_), texts in zip(rows, shown, strict=True):
         table.add_row(*texts, *([name.below] if has_meanings else []))
     return table
-
-
-def plain_table(*columns: str, right_aligned: Iterable[int] = ()) -> Table:
-    """A table without borders. `right_aligned` has the positions of the columns with numbers."""
-    table = Table(*columns, box=None, pad_edge=False, padding=(0, 3, 0, 0), header_style="dim")
-    for position in right_aligned:
-        table.columns[position].justify = "right"
-    return table
-
-
-def number_table(*columns: str) -> Table:
-    """A `plain_table` with names in its first column, and right-aligned numbers in all others."""
-    return plain_table(*columns, right_aligned=range(1, len(columns)))

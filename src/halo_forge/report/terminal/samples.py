@@ -21,7 +21,8 @@ from halo_forge.report.content.transcript import (
     text_without_command,
 )
 from halo_forge.report.escaping import printable
-from halo_forge.report.terminal.result import OUTCOME_STYLES, plain_table
+from halo_forge.report.terminal.result import OUTCOME_STYLES
+from halo_forge.report.terminal.tables import plain_table
 from halo_forge.results.failure_facts import Fact
 from halo_forge.results.reading.companion_files import has_its_verdicts
 from halo_forge.results.reading.inspecting import Overview, ProblemSamples

@@ -15,12 +15,11 @@ from pathlib import Path
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results import other_tools
 from halo_forge.results.other_tools import harbor
+from halo_forge.results.raft_run import SUMMARY_FILE
 from halo_forge.results.reading.companion_files import files_of_result
-from halo_forge.results.reading.unfinished import files_of_run
+from halo_forge.results.reading.run_state import files_of_run
 from halo_forge.results.result_file import looks_like_result
 from halo_forge.store.suite import STATE_FILE, StoredSuite, read_suite_in
-
-RAFT_SUMMARY = "summary.json"
 
 _MAX_DEPTH = 4  # levels of folders below the named one, as for `benchmark compare`
 _MAX_FILES = 50_000  # the folder may be a home directory
@@ -115,7 +114,7 @@ class Catalogue:
             content = file.read_bytes() if file.stat().st_size <= _MAX_RESULT_BYTES else b""
         except OSError:
             return None
-        return file if looks_like_result(content) or (file.name == RAFT_SUMMARY and _RAFT_KEY in content) else None
+        return file if looks_like_result(content) or (file.name == SUMMARY_FILE and _RAFT_KEY in content) else None
 
     def _has_only_safe_files(self, result: Path) -> bool:
         file = harbor.stored_at(result)

@@ -28,7 +28,8 @@ from halo_forge.results.reading.companion_files import (
     scope_of,
 )
 from halo_forge.results.reading.find import load_results
-from halo_forge.results.reading.unfinished import Restart, RunWatch, files_of_run, stamp_of, state_of
+from halo_forge.results.reading.run_state import files_of_run, state_of
+from halo_forge.results.reading.unfinished import Restart, RunWatch, stamp_of
 from halo_forge.results.reading.unjudged import UnjudgedEpisode, Writing, read_unjudged, read_writing
 from halo_forge.results.schema import Result, RunState
 from halo_forge.store import JudgedSample, RunFiles

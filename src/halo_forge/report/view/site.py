@@ -15,11 +15,11 @@ from halo_forge.errors import HaloForgeError
 from halo_forge.report.content.raft_text import summary_errors
 from halo_forge.report.html import raft_to_html, runs_to_html
 from halo_forge.report.html.runs import ListedRun, folder_address, page_address
-from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
+from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.report.view.pauses import Pauses
 from halo_forge.report.view.reader import RunReader, changed_at, started_at
 from halo_forge.report.view.selection import Selection
-from halo_forge.results.raft_run import RaftRun, is_summary, read_run
+from halo_forge.results.raft_run import SUMMARY_FILE, RaftRun, is_summary, read_run
 from halo_forge.store.lines import parse_json
 from halo_forge.store.suite import Status, StoredSuite
 
@@ -69,7 +69,7 @@ class Site:
         if (folder := (folders | {"": catalogue.folder}).get(name)) is None:
             raise UnknownRun("there is no such suite")
 
-        paths = (catalogue.folder / name for name in names if Path(name).name != RAFT_SUMMARY)
+        paths = (catalogue.folder / name for name in names if Path(name).name != SUMMARY_FILE)
         in_suites = [suite.path_of(cell) for suite in catalogue.suites(folder) for cell in suite.state.cells]
         present = sorted((path for path in paths if path.is_relative_to(folder)), key=started_at)
         ordered = dict.fromkeys([*(path for path in in_suites if path in present), *present])
@@ -90,7 +90,7 @@ class Site:
             return None
         if running := [suite for suite in suites if suite.is_running]:
             return folder_address(catalogue.name_of(running[0].folder))
-        if any(Path(name).name == RAFT_SUMMARY for name in names):
+        if any(Path(name).name == SUMMARY_FILE for name in names):
             return page_address(*names) if len(names) == 1 else "runs"
         return None if len(names) <= 1 or (len(names) <= _MAX_OPENING_RUNS and self._has_ranking()) else "runs"
 
@@ -144,7 +144,7 @@ class Site:
 
 def _raft_run(path: Path) -> RaftRun | None:
     """Read `path` as the summary of a RAFT run; ``None`` if it is not one."""
-    if path.name != RAFT_SUMMARY or not path.exists():
+    if path.name != SUMMARY_FILE or not path.exists():
         return None
     with summary_errors(path):
         summary = parse_json(path.read_bytes())

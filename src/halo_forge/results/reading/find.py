@@ -12,11 +12,11 @@ from typing import NamedTuple
 
 from halo_forge._util.readers.files import Source, open_file, read_text, stem
 from halo_forge._util.text import natural_sort_key
-from halo_forge.errors import ResultFileError, quote_path
+from halo_forge.errors import ResultFileError, UserError, first_few, quote_path
 from halo_forge.results import other_tools, swe_bench
 from halo_forge.results.other_tools import harbor
 from halo_forge.results.raft_run import is_summary
-from halo_forge.results.reading.unfinished import files_of_run, read_unfinished, state_of
+from halo_forge.results.reading.run_state import files_of_run, state_of
 from halo_forge.results.result_file import (
     is_comparison,
     is_result,
@@ -45,6 +45,22 @@ class LoadedResults(NamedTuple):
 
     results: list[Result]
     notes: list[str]
+
+
+def load_result(path: str | os.PathLike[str]) -> Result:
+    """Read a stored result: a result file, a job of Harbor or Pier, or a log of Inspect.
+
+    Raises:
+        UserError: `path` has no result, or several.
+    """
+    if not isinstance(path, str | os.PathLike):
+        raise UserError(f"path has the type {type(path).__name__}; give the file of a result")
+    results, notes = load_results([os.path.expanduser(path)], imports=True)
+    if len(results) != 1:
+        found = first_few([quote_path(result.path) for result in results] or notes, 3) or "none"
+        advice = "name a single one, or read all with load_results"
+        raise UserError(f"{quote_path(os.fspath(path))} has {len(results)} results ({found}); {advice}")
+    return results[0]
 
 
 def load_results(
@@ -89,7 +105,7 @@ def load_results(
             if imports and other_tools.is_run(file):
                 found += _import(file, notes, is_optional=is_folder and not is_gate)
                 continue
-            result = read_unfinished(run) if run else official_result or _load_file(file, notes, is_pattern=is_pattern)
+            result = _read_unfinished(run) if run else official_result or _load_file(file, notes, is_pattern=is_pattern)
             if result is None or (is_folder and _is_among(result, sources)):
                 continue
             if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
@@ -161,6 +177,12 @@ def unfinished_run(path: str) -> RunFiles | None:
     return files if files is not None and state_of(files) is not None else None
 
 
+def _read_unfinished(files: RunFiles) -> Result:
+    from halo_forge.results.reading.unfinished import read_unfinished  # imports all that computes a result
+
+    return read_unfinished(files)
+
+
 def _unfinished_error(result: Result) -> ResultFileError:
     return ResultFileError(
         f"{quote_path(result.path)} is unfinished ({result.unfinished}), so its rates may mislead; let the run "
@@ -176,7 +198,7 @@ def _load_file(path: str, notes: list[str], *, is_pattern: bool) -> Result | Non
         return None
     if (run := unfinished_run(path)) is not None:
         if not run.result.exists() or path.endswith(run.samples.name):  # otherwise `path` is an earlier result
-            raise _unfinished_error(read_unfinished(run))
+            raise _unfinished_error(_read_unfinished(run))
         notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
     owner = files_of_run(re.sub(r"\.\w+\.jsonl$", ".json", path))  # ``results/*`` matches x.problems.jsonl too
     if owner is not None and Path(path) in set(owner.all()) - {owner.result, owner.samples}:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import partial
@@ -21,56 +20,24 @@ from halo_forge.metrics import Metric
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.results.caveats.finding import find_caveats
-from halo_forge.results.result_file import starts_like_result
+from halo_forge.results.reading.run_state import state_of
 from halo_forge.results.schema import CountedBeginning, Intervals, Result, RunState, Unfinished
 from halo_forge.results.summary import Summary
 from halo_forge.results.tries import tries_of, with_tries
 from halo_forge.store import JudgedSample, RunFiles, Scope
-from halo_forge.store.files import is_locked
 from halo_forge.store.following import StoreFollower
 from halo_forge.store.identity import earlier_times, stored_record
 from halo_forge.store.lines import decode_as, decode_judged, intact_lines
 from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
 from halo_forge.store.record import ModelRecord, ProblemsRecord, RunRecord
 from halo_forge.store.resume import peek
-from halo_forge.types import CustomTest, Feedback, Problem, SampleKey, SamplingOverrides
+from halo_forge.types import CustomTest, Problem, SampleKey, SamplingOverrides
 from halo_forge.types.project import Project, Tree
-
-# A file of a later try, which never gets a result: "x.tries/errors-2.run.json", or the same in a backup.
-_LATER_TRY = re.compile(rf"\.tries(\.old-\d+)?/({'|'.join(Feedback)})-\d+\.[^/]*$")
 
 
 @dataclass(frozen=True, slots=True)
 class Restart:
     """Signals that the run's files were rewritten. Discard all samples read so far; valid ones are yielded again."""
-
-
-def files_of_run(path: str | Path) -> RunFiles | None:
-    """The files of a run, given the path of its result, its samples or its settings; ``None`` if there is no run."""
-    name = os.fspath(path)
-    if os.path.isdir(name) or _LATER_TRY.search(Path(name).absolute().as_posix()):
-        return None
-    name = re.sub(r"\.(samples\.jsonl|run\.json)$", ".json", name)
-    stem = name.removesuffix(".json")  # --output takes "x" as well as "x.json", and both have the same other files
-    other_name = stem if starts_like_result(Path(stem)) else f"{stem}.json"
-    name = next(filter(os.path.isfile, (name, other_name)), name)
-    try:
-        files = RunFiles.of(Path(name))
-        if not files.run.is_file() or not files.run.stat().st_size:  # an empty one is only a lock
-            return None
-        has_started = files.samples.exists() or files.pending.exists()  # otherwise the file may be another tool's
-        return files if has_started or stored_record(files).problems else None
-    except (StoreError, OSError, ValueError):
-        return None
-
-
-def state_of(files: RunFiles) -> RunState | None:
-    """Whether an unfinished run is running or stopped; ``None`` if its last session has written its result."""
-    is_running = is_locked(files.run)  # check the lock first: a finishing run writes its result before it unlocks
-    has_result = files.result.exists() or starts_like_result(files.companion(""))  # --output may lack ".json"
-    if has_result and not files.pending.exists():
-        return None
-    return RunState.RUNNING if is_running else RunState.STOPPED
 
 
 def stamp_of(path: Path) -> tuple[int, int, int] | None:

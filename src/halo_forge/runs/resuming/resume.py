@@ -20,7 +20,7 @@ from halo_forge.advice import offer, say
 from halo_forge.answers.opened_thinking import with_marked_thinking
 from halo_forge.errors import OtherWeights, ResultFileError, StoreError
 from halo_forge.problems import ProblemSet
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.runs.resuming import reuse
 from halo_forge.runs.resuming.earlier_settings import with_cluster_of_result
 from halo_forge.runs.resuming.episode_limits import RaisedLimits

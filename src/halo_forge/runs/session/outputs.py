@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
 from halo_forge._util.readers.files import stem
@@ -17,13 +18,15 @@ from halo_forge.advice import say
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.results.causes.error_line import first_reason
 from halo_forge.results.swe_bench import MODEL_KEY, PREDICTIONS, REPORT, instance_ids, official_folder
-from halo_forge.runs.spec import RunSpec
 from halo_forge.store import JudgedSample, RunFiles
 from halo_forge.store.files import ADVICE_FOR_ANY_PATH, atomic_write, is_special_file, store_errors
 from halo_forge.store.lines import decode_line, intact_lines, read_lines
 from halo_forge.store.ownership import Output, beside, declare, document_with, head_matches, lines_with, read_document
 from halo_forge.store.record import RunRecord
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
+
+if TYPE_CHECKING:  # `report` and `compare` write files too, and need no settings of a run
+    from halo_forge.runs.spec import RunSpec
 
 _MAX_REASON_CHARS = 200  # characters, in a line of --results-jsonl
 _OUR_VERDICT = re.compile(rf"passed$|timed out$|not judged: |failed: ({'|'.join(Outcome)})\b")  # see `to_human_eval`

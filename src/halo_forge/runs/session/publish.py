@@ -32,7 +32,7 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.report.tracking.logged import LoggedRecords
 from halo_forge.report.tracking.post import post
-from halo_forge.results import load_results
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.revisions import describe_judges, has_other_revision, how_to_judge_again
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import instance_ids, official_files, official_folder

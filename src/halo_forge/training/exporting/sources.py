@@ -33,9 +33,8 @@ from halo_forge.problems.sets import composed, easy_go, humaneval, long_context,
 from halo_forge.problems.sets.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.storage import hub
 from halo_forge.problems.task_edits import with_edits
-from halo_forge.results import load_results
 from halo_forge.results.reading.companion_files import files_of_result, verdict_mismatch, with_stored_ids
-from halo_forge.results.reading.find import entries_under
+from halo_forge.results.reading.find import entries_under, load_results
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.runs.session.inputs import read_ids
 from halo_forge.runs.session.judging import adapt_to_verifier, in_language_of

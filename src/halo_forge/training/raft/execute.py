@@ -39,8 +39,8 @@ from halo_forge.problems.checks.shown_tests import shown_tests_warning
 from halo_forge.problems.records.gaps import reject_infilling_problems
 from halo_forge.report.content.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
-from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
+from halo_forge.results.reading.find import load_results
 from halo_forge.runs.from_model.learned import learned_by
 from halo_forge.runs.from_model.opening_notes import kept_revision_note
 from halo_forge.runs.resuming.earlier_versions import hashes_with_other_function

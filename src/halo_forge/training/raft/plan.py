@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from halo_forge.legacy.trainings import PROCEDURE_CHANGES
+from halo_forge.results.raft_run import SUMMARY_FILE
 from halo_forge.runs.spec import RunSettings
 from halo_forge.settings.enums import Control
 from halo_forge.store import RunFiles
@@ -208,7 +209,7 @@ class RunPaths:
     plan = property(lambda self: self.root / PLAN)
     baseline = property(lambda self: self.root / "baseline.json")
     final = property(lambda self: self.root / "final.json")
-    summary = property(lambda self: self.root / "summary.json")
+    summary = property(lambda self: self.root / SUMMARY_FILE)
     sham_result = property(lambda self: self.root / "sham.json")
     greedy = property(lambda self: self.root / "greedy")
     also = property(lambda self: self.root / "also")

@@ -25,12 +25,12 @@ from halo_forge.comparison.feedback_gain import feedback_gains
 from halo_forge.comparison.types import Direction
 from halo_forge.legacy.results import upgraded_result
 from halo_forge.metrics import mean_pass_at_k, mean_rate
-from halo_forge.results import load_results
 from halo_forge.results.causes.counts import MAX_LISTED
 from halo_forge.results.caveats.finding import caveats_of
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.session import decode_session
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, SHAM, UNDECIDED, UNLIKE, WORSE
+from halo_forge.results.reading.find import load_results
 from halo_forge.results.schema import Hardware, HardwareFigures, ProblemCount, Result
 from halo_forge.results.summary import hardware_notes
 from halo_forge.results.tries import counts_after

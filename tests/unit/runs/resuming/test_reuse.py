@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.results import load_results
 from halo_forge.results.reading.companion_files import verdict_mismatch
+from halo_forge.results.reading.find import load_results
 from halo_forge.runs.resuming.digests import prompt_digest, verdict_digest
 from halo_forge.types import Language, Problem, SamplingOverrides
 from halo_forge.types.calls import Calls

@@ -7,9 +7,9 @@ import re
 import shlex
 from collections.abc import Iterator, Sequence, Set
 from contextlib import suppress
+from html import escape  # that of xml.sax imports an HTTP client
 from pathlib import Path
 from xml.etree import ElementTree
-from xml.sax.saxutils import escape
 
 from halo_forge.tasks.dependencies.installed.base import (
     Ecosystem,
