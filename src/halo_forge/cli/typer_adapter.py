@@ -12,6 +12,7 @@ import sys
 from collections import Counter, UserDict
 from collections.abc import Container, Iterable, Mapping
 from copy import copy
+from enum import Enum
 from functools import partial
 from inspect import Parameter
 from pkgutil import resolve_name
@@ -102,7 +103,9 @@ def _as_option(name: str, setting: Setting) -> tuple[Any, Any]:
         autocompletion=completes and getattr(completion, completes),
     )
     is_optional = not is_filled_in and default is not REQUIRED
-    return (Annotated[kind | None, option], None) if is_optional else (Annotated[kind, option], default)
+    if is_optional:
+        return Annotated[kind | None, option], None
+    return Annotated[kind, option], default.value if isinstance(default, Enum) else default  # a choice is a text
 
 
 def _typed_as(setting: Setting) -> Any:

@@ -187,7 +187,8 @@ def _skipped_plan(planner: Planner, problems: ProblemSet, samples: int) -> RunPl
 
 
 def _digest(spec: RunSpec, judging: Judging, sampling: JSONObject) -> str:
-    ignored = {name for name, one in _SETTINGS.items() if one.stale is Stale.NOTHING or one.by_content}
+    # What an input holds is in the problems, the sampling or the judge, so its path does not matter.
+    ignored = {name for name, one in _SETTINGS.items() if one.stale is Stale.NOTHING or one.role.is_input}
     settings = {name: value for name, value in spec.given().items() if name not in ignored}
     model = as_url(str(spec.model), spec.engine, os.environ)
     # The path starts with the suite's folder, as the user has typed that.

@@ -92,20 +92,10 @@ class Suite:
         with within(self.origin):
             return RunSettings(max_time=self.shared.get("max_time")).max_seconds
 
-    def with_options(
-        self,
-        *,
-        fresh: bool,
-        rejudge: bool,
-        max_cost: float | None = None,
-        max_time: object = None,
-        note: str | None = None,
-        **paths: str | os.PathLike[str] | None,
-    ) -> Suite:
-        """A copy of the suite with a command's options. `paths` are ``output`` and ``html``; ``None`` keeps one."""
-        given: dict[str, Any] = {name: expand_user_path(path) for name, path in paths.items() if path is not None}
-        others = {"max_cost": max_cost, "max_time": max_time, "note": note}
-        given |= {name: value for name, value in others.items() if value is not None}
+    def with_options(self, *, fresh: bool, rejudge: bool, **options: Any) -> Suite:
+        """A copy of the suite with a command's options. ``None`` keeps the file's value."""
+        given = {name: value for name, value in options.items() if value is not None}
+        given |= {name: expand_user_path(given[name]) for name in _SUITE_KEYS & given.keys()}
         return replace(self, shared=self.shared | given, fresh=fresh, rejudge=rejudge)
 
     def cell(self, model: str, benchmark: str, *overrides: Mapping[str, Any]) -> dict[str, Any]:

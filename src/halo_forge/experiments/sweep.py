@@ -16,20 +16,15 @@ from typing import Any
 
 from halo_forge._util.truncate import excerpt
 from halo_forge.errors import StoreError, UserError
-from halo_forge.models.controls import CONTROLS
 from halo_forge.runs.session.outputs import safe_name
 from halo_forge.runs.spec import RunSettings, RunSpec
+from halo_forge.settings.declaring import declared
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import started_run
 
-# The number of samples and the limits are not here: a higher one continues a run, and needs no second one.
-SWEPT = (
-    "temperature", "top_p", *CONTROLS, "seed", "thinking", "reasoning_effort", "think_budget", "system_prompt",
-    "prompt_style",
-)  # fmt: skip
-_MARK = (
-    "@"  # starts each setting in the name of a file. No `safe_name` has it, so no other model is taken for a variant
-)
+SWEPT = tuple(name for name, one in declared(RunSettings).items() if one.is_swept)
+# Starts each setting in the name of a file. No `safe_name` has it, so no other model is taken for a variant.
+_MARK = "@"
 _MAX_TEXT_CHARS = 24
 _WORD = re.compile(rf"[a-z]{{1,{_MAX_TEXT_CHARS}}}")
 

@@ -51,7 +51,15 @@ def _control(metavar: str, help_text: str, **facts: Any) -> Any:
     control = Control(**facts)
     shown = f"{control.off:g}" if control.is_penalty else "off"
     valid = between(*control.bounds)
-    return setting(help_text, metavar=metavar, shown=shown, valid=valid, teacher=ForTeacher.INHERITED, details=control)
+    return setting(
+        help_text,
+        metavar=metavar,
+        shown=shown,
+        valid=valid,
+        teacher=ForTeacher.INHERITED,
+        is_swept=True,
+        details=control,
+    )
 
 
 _LOCAL = Backend.LLAMACPP | Backend.VLLM | Backend.TORCH | Backend.OLLAMA

@@ -32,6 +32,7 @@ class Mode(Flag):
 
     SCORE = auto()
     RANKING = auto()  # the command line of benchmark suite
+    SUITE_FILE = auto()  # the same, beside a suite's file, which has all other settings
     CHECKPOINTS = auto()
     DECIDE = auto()
     TRAINING = auto()  # raft train and benchmark full
@@ -114,9 +115,9 @@ class Setting:
     also_for: Mode = Mode.NONE  # for a mode that does not take the whole group
     owner: Owner | None = None
     teacher: ForTeacher | None = None
+    is_swept: bool = False  # whether several values give a suite a row for each. Not for a limit, which can be raised
 
     stale: Stale = Stale.ANSWERS
-    by_content: bool = False  # whether a suite's digest has what the file holds, so that its path does not matter
     is_noted: bool = True  # whether a comparison lists a difference. Not if it expects one, or has a check of its own
 
     details: Any = None  # for the code that applies it, such as a `Control` for the engines

@@ -43,7 +43,7 @@ class Judging(Verdicts):
     python: PathName | None = setting(
         "Run Python solutions and tests in this virtual environment, or with a requirements file.",
         metavar="ENV", role=Role.PATH, shown="the standard library and numpy",
-        stale=Stale.VERDICTS, by_content=True, owner=Owner.BENCHMARK,
+        stale=Stale.VERDICTS, owner=Owner.BENCHMARK,
     )
     workers: int | None = setting(
         "Judge N programs at once.",

@@ -45,12 +45,12 @@ class Model:
     max_cost: float | None = setting(
         "Stop when a paid model has cost this much; a higher limit resumes.",
         metavar="USD", valid=Range(lambda usd: 0 <= usd <= 1e9, "give US dollars, 0 to 1e9"),
-        stale=Stale.NOTHING, teacher=ForTeacher.OWN, not_for=Mode.CHECKPOINTS | Mode.PHASES,
+        stale=Stale.NOTHING, teacher=ForTeacher.OWN, not_for=Mode.CHECKPOINTS | Mode.PHASES, also_for=Mode.SUITE_FILE,
     )
     max_time: float | str | timedelta | None = setting(
         "Stop after this time, such as 30m or 8h, and score the answers so far.",
         metavar="TIME", parse="runs.fields:parse_duration",
-        valid=Range(lambda seconds: 0 < seconds <= 1e8, "give a time above 0, up to 1000d"),
+        valid=Range(lambda seconds: 0 < seconds <= 1e8, "give a time above 0, up to 1000d"), also_for=Mode.SUITE_FILE,
         stale=Stale.NOTHING, owner=Owner.SUITE, not_for=Mode.TRAINING | Mode.REPEATING,  # a cycle needs all its samples
     )
     request_field: Mapping[str, Any] = setting(

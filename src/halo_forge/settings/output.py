@@ -3,11 +3,10 @@
 from collections.abc import Sequence
 from typing import Any
 
-from halo_forge.settings.declaring import ForTeacher, Mode, Owner, Range, Stale, group, setting
+from halo_forge.settings.declaring import ForTeacher, Mode, Owner, Range, Stale, declared, group, setting
 from halo_forge.settings.roles import Role
 from halo_forge.settings.values import DEFAULT_KS, PathName
 
-PRICE_SETTINGS = ("price_in", "price_out", "price_cached", "price_cache_write")
 _OWN_REPORT = Mode.DECIDE | Mode.TRAINING  # they choose their metrics, and write several results
 
 # fmt: off
@@ -26,16 +25,17 @@ class Output:
     output: PathName | None = setting(
         "The result file; its samples are kept beside it. '-' writes the JSON to standard output.",
         flags=("--output", "-o"), metavar="FILE", role=Role.OUTPUT_FILE, shown="results/NAME.json",
-        stale=Stale.NOTHING, owner=Owner.SUITE, not_for=Mode.PHASES | Mode.REPEATING,
+        stale=Stale.NOTHING, owner=Owner.SUITE, not_for=Mode.PHASES | Mode.REPEATING, also_for=Mode.SUITE_FILE,
     )
     note: str | None = setting(
         "Keep this note in the result, such as what you have changed.",
-        metavar="TEXT", stale=Stale.NOTHING, not_for=Mode.TRAINING | Mode.REPEATING,  # a training has many results
+        metavar="TEXT", stale=Stale.NOTHING, also_for=Mode.SUITE_FILE,
+        not_for=Mode.TRAINING | Mode.REPEATING,  # a training has many results
     )
     html: PathName | None = setting(
         "Also write a report as one HTML file.",
         metavar="FILE", role=Role.OUTPUT_FILE,
-        stale=Stale.RESULT, owner=Owner.SUITE, not_for=Mode.PHASES | Mode.REPEATING,
+        stale=Stale.RESULT, owner=Owner.SUITE, not_for=Mode.PHASES | Mode.REPEATING, also_for=Mode.SUITE_FILE,
     )
     k: Sequence[int] | None = setting(
         "Report pass@k for these k.",
@@ -67,8 +67,12 @@ class Output:
     )
     fresh: bool = setting(
         "Start over. The stored run is renamed, not deleted.",
-        default=False, stale=Stale.NOTHING, not_for=Mode.PHASES | Mode.RESUMING | Mode.REPEATING,
+        default=False, stale=Stale.NOTHING, also_for=Mode.SUITE_FILE,
+        not_for=Mode.PHASES | Mode.RESUMING | Mode.REPEATING,
     )
+
+
+PRICE_SETTINGS = tuple(name for name in declared(Output) if name.startswith("price_"))
 
 
 @group
@@ -77,7 +81,8 @@ class StoredAnswers:
 
     rejudge: bool = setting(
         "Judge all stored samples again, without generating them again.",
-        default=False, stale=Stale.NOTHING, not_for=Mode.SCORE | Mode.TRAINING | Mode.RESUMING | Mode.REPEATING,
+        default=False, stale=Stale.NOTHING, also_for=Mode.SUITE_FILE,
+        not_for=Mode.SCORE | Mode.TRAINING | Mode.RESUMING | Mode.REPEATING,
     )
     retry_refused: bool = setting(
         "Resume the episodes and retry the answers that the server refused.",

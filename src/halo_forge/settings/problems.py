@@ -15,7 +15,7 @@ class Inputs:
 
     prompts: PathName | None = setting(
         "The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), a file or a loader.",
-        flags=("--prompts", "-p"), role=Role.SET, stale=Stale.PROBLEMS, by_content=True, owner=Owner.BENCHMARK,
+        flags=("--prompts", "-p"), role=Role.SET, stale=Stale.PROBLEMS, owner=Owner.BENCHMARK,
         not_for=Mode.AUDIT | Mode.STRENGTHEN | Mode.PREPARE | Mode.MODEL_EXPORT,  # they name their set in another way
     )
     model: PathName | None = setting(
@@ -38,7 +38,7 @@ class Problems:
     only: PathName | None = setting(
         "Only the problems whose ids are in this file, one on each line.",
         metavar="FILE", role=Role.FILE,
-        stale=Stale.PROBLEMS, by_content=True, owner=Owner.BENCHMARK, not_for=Mode.PHASES,
+        stale=Stale.PROBLEMS, owner=Owner.BENCHMARK, not_for=Mode.PHASES,
     )
     since: str | None = setting(
         "Only problems from this day or month on: 2024-08.",

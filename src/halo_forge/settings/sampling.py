@@ -31,30 +31,33 @@ class Sampling:
     temperature: float | None = setting(
         "0 is greedy.",
         metavar="T", shown=0.7, valid=Range(lambda value: 0 <= value <= 10, "give 0 (greedy) to 10"),
-        teacher=ForTeacher.INHERITED, not_for=Mode.PHASES,
+        teacher=ForTeacher.INHERITED, not_for=Mode.PHASES, is_swept=True,
     )
     top_p: float | None = setting(
         "Nucleus sampling.",
         metavar="P", shown=0.95, valid=Range(lambda value: 0 < value <= 1, "give a number above 0, up to 1"),
-        teacher=ForTeacher.INHERITED,
+        teacher=ForTeacher.INHERITED, is_swept=True,
     )
     sampling: Literal["default", "model"] = setting(
         "With 'model', unset sampling options come from the model's files.",
         default="default", not_for=Mode.FUNCTION | Mode.TRAINING | Mode.MODEL_EXPORT,  # two models are sampled alike
     )
-    seed: int | None = setting("The seed for sampling.", metavar="N", shown=0, not_for=Mode.PHASES, is_noted=False)
+    seed: int | None = setting(
+        "The seed for sampling.", metavar="N", shown=0, not_for=Mode.PHASES, is_swept=True, is_noted=False
+    )
     thinking: bool | None = setting(
         "Turn the model's thinking on or off.",
-        is_on_off=True, shown="the model's", teacher=ForTeacher.OWN, not_for=Mode.INFILLING,
+        is_on_off=True, shown="the model's", teacher=ForTeacher.OWN, not_for=Mode.INFILLING, is_swept=True,
     )
     reasoning_effort: ReasoningEffort | None = setting(
         "Such as low, medium or high.",
         metavar="LEVEL", shown="the model's", completes="reasoning_efforts",
-        teacher=ForTeacher.OWN, not_for=Mode.INFILLING,
+        teacher=ForTeacher.OWN, not_for=Mode.INFILLING, is_swept=True,
     )
     think_budget: int | None = setting(
         "Tokens for thinking, on top of --max-tokens. Most engines then make the model answer.",
-        metavar="N", valid=at_least(1, "leaves no room for a thought"), teacher=ForTeacher.OWN, not_for=Mode.INFILLING,
+        metavar="N", valid=at_least(1, "leaves no room for a thought"),
+        teacher=ForTeacher.OWN, not_for=Mode.INFILLING, is_swept=True,
     )
     tries: int | None = setting(
         "Tries for each sample. After a failure, the model sees its errors.",
@@ -71,11 +74,13 @@ class Sampling:
     )
     system_prompt: str | None = setting(
         "The system message of a chat.",
-        metavar="TEXT", shown="the model's own", not_for=Mode.AGENT_PROGRAM | Mode.INFILLING, also_for=Mode.ENVIRONMENT,
+        metavar="TEXT", shown="the model's own", is_swept=True,
+        not_for=Mode.AGENT_PROGRAM | Mode.INFILLING, also_for=Mode.ENVIRONMENT,
     )
     prompt_style: PromptStyle | Literal["auto", "chat", "completion"] = setting(
         "Prompt the model with a chat, or with a text to continue.",
-        default=PromptStyle.AUTO, not_for=Mode.MODEL_EXPORT,  # its check is about the file's default prompts
+        default=PromptStyle.AUTO, is_swept=True,
+        not_for=Mode.MODEL_EXPORT,  # its check is about the file's default prompts
     )
     prompt_revision: int | None = setting(
         "1 gives the prompts of version 1.0.",
@@ -96,7 +101,7 @@ class Sampling:
     )
     few_shot: PathName | None = setting(
         "Problems with a solution, to use as examples.",
-        role=Role.SET, by_content=True,
+        role=Role.SET,
         not_for=Mode.AGENT | Mode.INFILLING | Mode.TRAINING,  # a model would learn to answer only after the examples
     )
     n_few_shot: int | None = setting(
@@ -119,12 +124,12 @@ class Agent:
     )
     agent_config: PathName | None = setting(
         "Take prompts and limits from a YAML file of mini-swe-agent, such as swebench.yaml.",
-        metavar="FILE", role=Role.PATH, by_content=True, not_for=Mode.AGENT_PROGRAM, also_for=Mode.ENVIRONMENT,
+        metavar="FILE", role=Role.PATH, not_for=Mode.AGENT_PROGRAM, also_for=Mode.ENVIRONMENT,
     )
     agent_program: PathName | None = setting(
         "Let the model work in this program: aider, claude-code, codex, opencode, pi, qwen-code, mini-swe-agent, or "
         "one that a TOML file defines.",
-        metavar="NAME|FILE", role=Role.PATH, completes="agent_programs", by_content=True,
+        metavar="NAME|FILE", role=Role.PATH, completes="agent_programs",
     )
     max_steps: int | None = setting(
         "Allow at most N model replies per episode. Raise it to continue a stored run's episodes.",
@@ -132,7 +137,7 @@ class Agent:
     )
     with_files: PathName | None = setting(
         "Add this folder's files, such as AGENTS.md or a skill, to each workspace.",
-        metavar="DIR", role=Role.FILE, by_content=True, not_for=Mode.TRAINING,
+        metavar="DIR", role=Role.FILE, not_for=Mode.TRAINING,
     )
     without_files: Sequence[str] | None = setting(
         "Remove files from each workspace, by a pattern as in .gitignore; repeatable.",

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
-from halo_forge.cli.commands.tools import CheckOptions, PrepareOptions, StrengthenOptions
+from halo_forge.cli.commands.tools import CheckOptions
 from halo_forge.cli.handlers.data_list import show_example
 from halo_forge.cli.terminal import err, note, out, stoppable, suggest
 from halo_forge.cli.typer_adapter import given_options
@@ -17,18 +17,17 @@ from halo_forge.data.audit.run import AuditFiles, audit_set, ids_worth_keeping
 from halo_forge.data.strengthen.problem import CALLS
 from halo_forge.errors import HOW_TO_RESUME, Cancelled, UserError, first_few, pluralise, quote_path
 from halo_forge.host import program, shell_quote
-from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems import ProblemSet
 from halo_forge.problems.checks.shown_tests import shown_tests_warning
 from halo_forge.problems.registry import is_built_in
 from halo_forge.problems.vacuous import with_vacuous_problems
 from halo_forge.report.terminal.progress import Display
 from halo_forge.report.terminal.result import plain_table
-from halo_forge.runs.fields import parse_keys
 from halo_forge.runs.session.failing_references import warn_about_set
-from halo_forge.runs.session.inputs import read_ids
+from halo_forge.runs.session.inputs import select_problems
 from halo_forge.runs.session.judging import in_language_of, open_judging
 from halo_forge.runs.session.outputs import file_or_in_folder, safe_name
-from halo_forge.runs.spec import JudgingSettings
+from halo_forge.runs.spec import SetSettings
 from halo_forge.types import Outcome
 from halo_forge.types.events import as_warning
 
@@ -51,12 +50,13 @@ _FINDING_TITLES = {
 
 
 def check_set(options: CheckOptions) -> int:
-    settings = JudgingSettings(**given_options(options, JudgingSettings.model_fields))
+    settings = SetSettings(**given_options(options, SetSettings.model_fields))
     if options.output in ("-", ""):
         raise UserError(f"--output {quote_path(options.output)}: name a new file for the ids, such as keep.txt")
-    problems = in_language_of(settings.verifier, with_vacuous_problems(load_chosen(options)))  # they get findings
+    selected = select_problems(options.problem_set, settings)
+    problems = in_language_of(settings.verifier, with_vacuous_problems(selected))  # they get findings
     with stoppable() as cancel, open_judging(problems, settings, Display(err()), cancel) as judging:
-        files = _audit_files(options, problems)
+        files = _audit_files(options, settings, problems)
         show_example(judging.problems)
         warn_about_set(judging, Display(err()))
         if options.fresh:
@@ -88,14 +88,8 @@ def check_set(options: CheckOptions) -> int:
     return 1 if reference_fails or any(audit.submissions_differ for audit in audits) else 0
 
 
-def load_chosen(options: CheckOptions | PrepareOptions | StrengthenOptions) -> ProblemSet:
-    """The problems of the command's set that its options select."""
-    filters = given_options(options, ("limit", "since", "until", "shuffle"))
-    return load_problems(options.problem_set, only=read_ids(options.only), key=parse_keys(options.key or ()), **filters)
-
-
-def _audit_files(options: CheckOptions, problems: ProblemSet) -> AuditFiles | None:
-    reads = [None if is_built_in(options.problem_set) else options.problem_set, options.only]
+def _audit_files(options: CheckOptions, settings: SetSettings, problems: ProblemSet) -> AuditFiles | None:
+    reads = [None if is_built_in(options.problem_set) else options.problem_set, *settings.inputs]
     name = f"{safe_name(problems.name)}.keep.txt"
     if options.output is not None:
         return AuditFiles.at(file_or_in_folder(options.output, name), reads)

@@ -10,7 +10,6 @@ from functools import cache
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import PrepareOptions
-from halo_forge.cli.handlers.data_check import load_chosen
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import JudgeError, ToolchainError, pluralise, stop_if_cancelled
@@ -18,7 +17,8 @@ from halo_forge.judge.opening import OpenJudge, open_judge
 from halo_forge.report.terminal.progress import Display
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.session.dependencies import mark_unjudgeable
-from halo_forge.runs.spec import JudgingSettings
+from halo_forge.runs.session.inputs import select_problems
+from halo_forge.runs.spec import SetSettings
 from halo_forge.tasks.base import NeedsSetUp
 from halo_forge.tasks.dependencies import store
 from halo_forge.tasks.dependencies.store import Dependency
@@ -31,9 +31,9 @@ from halo_forge.types.events import REDRAW_S, Counted, Done
 
 def prepare_set(options: PrepareOptions) -> int:
     """Prepare the dependencies of a set, with a line for each. Returns the exit status."""
-    problem_set, settings = options.problem_set, JudgingSettings(**given_options(options, JudgingSettings.model_fields))
+    problem_set, settings = options.problem_set, SetSettings(**given_options(options, SetSettings.model_fields))
     with err().status(f"reading {problem_set}"):
-        loaded_set = load_chosen(options)
+        loaded_set = select_problems(problem_set, settings)
     if options.shard is not None:
         loaded_set = loaded_set.shard(*Shard.parse(options.shard))
     require_tools(loaded_set.problems, settings.verifier)

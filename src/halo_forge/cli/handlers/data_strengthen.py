@@ -8,7 +8,6 @@ from pathlib import Path
 
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import StrengthenOptions
-from halo_forge.cli.handlers.data_check import load_chosen
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.strengthen.problem import NOT_JUDGED, Strengthened
@@ -18,22 +17,23 @@ from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems.registry import is_built_in
 from halo_forge.report.terminal.progress import Display
 from halo_forge.report.terminal.result import plain_table
+from halo_forge.runs.session.inputs import select_problems
 from halo_forge.runs.session.judging import open_judging
 from halo_forge.runs.session.outputs import file_or_in_folder, safe_name
-from halo_forge.runs.spec import JudgingSettings
+from halo_forge.runs.spec import SetSettings
 
 _MAX_DISAGREEMENTS = 10  # problems that are shown
 
 
 def strengthen(options: StrengthenOptions) -> int:
-    settings = JudgingSettings(**given_options(options, JudgingSettings.model_fields))
-    problems, results = load_chosen(options), options.result or []
+    settings = SetSettings(**given_options(options, SetSettings.model_fields))
+    problems, results = select_problems(options.problem_set, settings), options.result or []
     output = file_or_in_folder(options.output or "./", f"{safe_name(problems.name)}-strong.jsonl")
     if output.suffix != ".jsonl":
         raise UserError(f"--output {quote_path(str(output))}: the problems are JSON lines; name a file such as x.jsonl")
 
     source = None if is_built_in(options.problem_set) else options.problem_set
-    files = StrengthenFiles.at(output, reads=[source, options.only, *results])
+    files = StrengthenFiles.at(output, reads=[source, *settings.inputs, *results])
     records = records_of(problems, is_beside_source=output.resolve().parent == Path(problems.source).resolve().parent)
     answers = passing_answers(results, problems)
     if unreadable := len(problems.problems) - len(records):

@@ -19,11 +19,11 @@ from halo_forge.experiments.sweep import SWEPT
 from halo_forge.experiments.trainings import as_suites, measure_curves, plan_curves
 from halo_forge.report.terminal.progress import Display
 from halo_forge.runs.spec import RunSpec
-from halo_forge.settings.declaring import declared
+from halo_forge.settings.declaring import Mode, declared
 from halo_forge.settings.output import PRICE_SETTINGS
 from halo_forge.types.events import Note
 
-_FOR_WHOLE_SUITE = {"output", "html", "fresh", "rejudge", "max_cost", "max_time", "note"}  # also beside a file
+_FOR_WHOLE_SUITE = {name for name, one in declared(RunSpec).items() if Mode.SUITE_FILE in one.also_for}
 
 
 def measure_suite(options: SuiteOptions) -> int:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import tempfile
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from halo_forge._util.readers.files import Source, open_file, read_text
 from halo_forge._util.text import format_bytes
@@ -25,14 +26,16 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import load_selected
 from halo_forge.problems.records.gaps import reject_infilling_problems
 from halo_forge.problems.records.keys import Keys
-from halo_forge.problems.registry import load_rows
+from halo_forge.problems.registry import load, load_rows
 from halo_forge.problems.selection import Selection
+from halo_forge.problems.task_edits import with_edits
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.resuming.earlier_settings import name_for_files
 from halo_forge.runs.session.dependencies import mark_unavailable
 from halo_forge.runs.session.judging import in_language_of
 from halo_forge.runs.session.outputs import result_file, safe_name
 from halo_forge.runs.spec import RunSpec
+from halo_forge.settings.problems import Problems
 from halo_forge.store.record import ShardRecord
 from halo_forge.types import SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
@@ -80,24 +83,25 @@ def preview_problems(spec: RunSpec, *, needs_real_ones: bool = False) -> ChosenP
     return choose_problems(spec)
 
 
+def select_problems(
+    source: str | Path | Sequence[Mapping[str, Any]],
+    settings: Problems,
+    *,
+    is_preview: bool = False,
+    shares_id: bool = False,
+) -> ProblemSet:
+    """The problems of a set, a file or a list of rows that `settings` select. Every command selects them here."""
+    only, keys = read_ids(settings.only), Keys.of(settings.key, shares_id=shares_id)
+    selection = Selection.of(settings.limit, settings.since, settings.until, settings.shuffle)
+    selection = replace(selection, keys=keys, is_preview=is_preview)
+    if isinstance(source, str | Path):
+        return with_edits(load_selected(partial(load, str(source)), selection, only))
+    return load_selected(partial(load_rows, source), selection, only)
+
+
 def choose_problems(spec: RunSpec, *, is_preview: bool = False) -> ChosenProblems:
     """Load the problem set of `spec`, and apply its filters and its shard."""
-    only = read_ids(spec.only)
-    keys = Keys.of(spec.key, shares_id=spec.samples_file is not None)
-    if isinstance(spec.prompts, str | Path):
-        problems = load_problems(
-            str(spec.prompts),
-            spec.limit,
-            since=spec.since,
-            until=spec.until,
-            shuffle=spec.shuffle,
-            only=only,
-            key=keys,
-            is_preview=is_preview,
-        )
-    else:
-        selection = replace(Selection.of(spec.limit, spec.since, spec.until, spec.shuffle), keys=keys)
-        problems = load_selected(partial(load_rows, spec.prompts), selection, only)
+    problems = select_problems(spec.prompts, spec, is_preview=is_preview, shares_id=spec.samples_file is not None)
     problems = mark_unavailable(in_language_of(spec.verifier, problems))
     if spec.policy.is_for_training:
         problems = problems.in_training()

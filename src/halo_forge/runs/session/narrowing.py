@@ -9,6 +9,8 @@ from halo_forge.errors import UserError, quote_path
 from halo_forge.host import own_command, shell_join
 from halo_forge.runs.session.inputs import choose_problems
 from halo_forge.runs.spec import RunSpec
+from halo_forge.settings.declaring import declared
+from halo_forge.settings.problems import Problems
 from halo_forge.store import RunStore
 from halo_forge.types.events import Note, NoteKind
 
@@ -32,8 +34,9 @@ def _options_of_whole_run(spec: RunSpec, store: RunStore) -> list[str] | None:
         return None
 
     settings = {"model": spec.model, "prompts": spec.prompts, **spec.given(), "limit": len(ids), "samples": samples}
-    without_only = {name: value for name, value in settings.items() if name != "only"}
-    for candidate in (settings, without_only) if spec.only else (settings,):
+    id_files = {name for name, one in declared(Problems).items() if one.role.is_input}
+    unfiltered = {name: value for name, value in settings.items() if name not in id_files}
+    for candidate in (settings,) if unfiltered == settings else (settings, unfiltered):
         with suppress(UserError):
             whole = RunSpec(**candidate)
             if {problem.id for problem in choose_problems(whole).problems.problems} == ids:

@@ -13,10 +13,9 @@ from pathlib import Path
 from halo_forge._util.readers.files import is_of_a_run
 from halo_forge.advice import say
 from halo_forge.errors import UserError, option_of, pluralise, quote_path, stop_if_cancelled
-from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.results.result_file import starts_like_result
-from halo_forge.runs.session.inputs import read_ids
+from halo_forge.runs.session.inputs import select_problems
 from halo_forge.tasks.project.exit_status import UNPROVEN_END, can_prove_end
 from halo_forge.training.examples.forgeable import warn_of_passes_in_process, without_forgeable
 from halo_forge.training.exporting import rows
@@ -34,7 +33,7 @@ _TRL_MAX_LENGTH = 1024
 def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -> DataExport:
     """Write the file of `spec` atomically. Raises `UserError` for bad input, and `Cancelled` if `cancel` is set."""
     output = Path(spec.output)
-    check_output(output, overwrite=spec.overwrite, inputs=[*spec.sources, spec.only])
+    check_output(output, overwrite=spec.overwrite, inputs=[*spec.sources, *spec.inputs])
     for name in map(str, spec.sources):
         if name.endswith(".problems.jsonl") and is_of_a_run(name):
             raise UserError(f"{name} is a run's shortened copy of its problems; give its result, or the set itself")
@@ -111,16 +110,14 @@ def _rows_of_results(
 
 
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
-    name, only = str(spec.sources[0]), read_ids(spec.only)
+    name = str(spec.sources[0])
     if is_of_a_run(name) or starts_like_result(Path(name)):
         raise UserError(
             f"{name} is a result; give its problem set, or its result file with [[--format sft]], pairs or kto"
         )
     for option in map(option_of, sorted(spec.model_fields_set & {"seed", "per_problem"})):
         listener(Note(say("note: ", option, f" has no effect, because [[--format {spec.format}]] exports no answers")))
-    problem_set = load_problems(
-        name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only, key=spec.key
-    )
+    problem_set = select_problems(name, spec)
     for note in problem_set.notes:
         listener(Note(say("note: ", note)))
     problem_set = exportable_problems(name, problem_set, None, spec, listener)

@@ -149,7 +149,7 @@ def export_model(
     if spec.gguf is not None and any(os.path.realpath(output.path) == os.path.realpath(gguf) for output in outputs):
         advice = "repeat the command that made it, without --gguf, or choose another --output"
         raise UserError(f"--gguf {gguf} is the file of the export in {folder}; to check it, {advice}")
-    check_inputs = [] if check is None else [check.prompts, check.settings.only, check.settings.few_shot]
+    check_inputs = [] if check is None else [check.prompts, *check.settings.inputs]
     declare(reads=[*weights.directories, spec.gguf, spec.imatrix, *check_inputs], writes=outputs)
     _claim_folder(folder, identity, target, fresh=spec.fresh)
     if needs_conversion:

@@ -45,7 +45,7 @@ from halo_forge.runs.from_model.learned import learned_by
 from halo_forge.runs.from_model.opening_notes import kept_revision_note
 from halo_forge.runs.resuming.earlier_versions import hashes_with_other_function
 from halo_forge.runs.session.failing_references import warn_about_set
-from halo_forge.runs.session.inputs import download_model, read_ids, refuse_untrainable
+from halo_forge.runs.session.inputs import download_model, read_ids, refuse_untrainable, select_problems
 from halo_forge.runs.session.judging import in_language_of, open_judging
 from halo_forge.runs.session.outputs import check_writable, page_output, path_of, safe_name
 from halo_forge.runs.session.publish import track
@@ -205,11 +205,9 @@ def _set_up(
 
 def _declare_files(spec: _Spec, source: ModelSource, paths: RunPaths) -> Path | None:
     """Check what the run reads and writes. Returns the path of its HTML report, if it has one."""
-    reads = [*_files_of(source), spec.prompts, spec.only, spec.agent_config, spec.agent_program]
+    reads = [*_files_of(source), *spec.inputs]
     if (teacher := spec.chosen_teacher()) is not None:
         reads += _files_of(find_model(teacher.model, teacher.settings.engine))
-    if isinstance(spec, FullSpec):
-        reads += [spec.train_prompts, spec.train_only, *spec.also_test]
 
     check_writable(paths.root, str(paths.root))
     page = page_output(spec.html, creates=paths.root)
@@ -394,17 +392,15 @@ def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool = Fals
     spec = defaults.applied(spec, derived)
 
     train_prompts = _separate_training_set(spec)
-    name, only = str(spec.prompts), read_ids(spec.only)
-    load = partial(load_problems, key=spec.key, is_preview=is_preview)
-    main_set = load(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
-    sets = [in_language_of(spec.verifier, main_set)]
+    name = str(spec.prompts)
+    sets = [in_language_of(spec.verifier, select_problems(name, spec, is_preview=is_preview))]
     if train_prompts is not None:
         assert isinstance(spec, FullSpec)
         train_only = read_ids(spec.train_only, say("[[--train-only]]"))
         named = (train_only or ()) if stored is None else stored.train
         if name == "demo" and any(one.startswith(f"{FIRST_DEMO_TRAINING_SET}/") for one in named):
             train_prompts = str(spec.train_prompts or FIRST_DEMO_TRAINING_SET)
-        training_set = load(train_prompts, only=train_only)
+        training_set = load_problems(train_prompts, only=train_only, key=spec.key, is_preview=is_preview)
         sets.append(in_language_of(spec.verifier, training_set))
 
     test_share = spec.test_share if isinstance(spec, FullSpec) and train_prompts is None else 0.0
