@@ -86,6 +86,8 @@ class OpeningEvidence:
             self.has_parser = True
             self.plain += 1
             return
+        if thinking.thinks(text):  # it shows nothing about the template, and reading a long text is slow
+            return
 
         reading = thinking.read(text)
         if (marks := opened_marks(reading)) is not None:

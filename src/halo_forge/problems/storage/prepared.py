@@ -34,7 +34,7 @@ from halo_forge.problems.selection import Selection
 from halo_forge.problems.spill import MIN_BYTES, Span, Tests, TestsFile, size_of_tests, with_tests_on_disk
 from halo_forge.types import Problem, TestStyle
 
-MIN_FILE_BYTES = 2_000_000  # smaller sets are converted in about a second
+MIN_FILE_BYTES = 500_000  # smaller sets are converted about as quickly as an entry is checked and read
 _PART = "problems"
 _MAX_BYTES = 20 * 2**30
 _SET_FILE, _TESTS_FILE, _FACTS_FILE, _ORIGIN_FILE = "set", "tests", "facts", "origin"
