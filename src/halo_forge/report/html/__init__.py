@@ -137,7 +137,7 @@ def _page(
     style = "".join(map(_read_asset, ("style.css", "suite.css", "print.css")))
     sources = "\n".join(_read_asset("app", f"{name}.js") for name in scripts)
     script = f'"use strict";\n(() => {{\n{sources}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
-    text = _template().render(
+    parts = _template().generate(
         colour=colour,
         Severity=Severity,
         content=content,
@@ -151,7 +151,8 @@ def _page(
         policy=_content_security_policy(style, script, is_served=is_served),
         version=__version__,
     )
-    return text.encode("utf-8", "replace")
+    # As one string, a single wide character would double the memory of all blocks.
+    return b"".join(part.encode("utf-8", "replace") for part in parts)
 
 
 @functools.cache
