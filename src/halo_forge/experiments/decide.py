@@ -59,6 +59,7 @@ from halo_forge.results.revisions import (
 )
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries, first_try
+from halo_forge.runs.child import forking_children
 from halo_forge.runs.current_verdicts import with_current_judge
 from halo_forge.runs.estimates.precision import half_width, least_precise, smallest_difference
 from halo_forge.runs.fields import path_or_rows
@@ -105,6 +106,7 @@ class _Design:
     page: Path | None  # the HTML report, if one was requested
 
 
+@forking_children()
 def decide(
     models: Sequence[Any], prompts: Any, settings: DecideSettings, listener: Listener, cancel: threading.Event
 ) -> Decision:

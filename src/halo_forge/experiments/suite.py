@@ -35,6 +35,7 @@ from halo_forge.models.remote.connecting.address import Address
 from halo_forge.results.caveats.missing_work import NO_TIME_FOR_A_SCORE
 from halo_forge.results.revisions import outdated_prompt_revision
 from halo_forge.results.schema import Result
+from halo_forge.runs.child import forking_children
 from halo_forge.runs.estimates.precision import ALPHA
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.from_model.opening_notes import announce_shared_keys, kept_revision_note
@@ -73,6 +74,7 @@ class SuiteResult:
         return self.table._repr_markdown_()
 
 
+@forking_children()
 def run_suite(suite: Suite, listener: Listener, cancel: threading.Event, former: Sequence[Path] = ()) -> SuiteResult:
     """Run each model on each benchmark, skipping the pairs ("cells") that are complete. A failure stops no other run.
 

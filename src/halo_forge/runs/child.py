@@ -2,12 +2,15 @@
 
 The child isolates the caller from the run's side effects: it becomes a subreaper, starts threads, installs signal
 handlers and holds the model's memory. Messages are pickled, because both sides are the same program.
+
+Within `forking_children`, one process imports the modules, and each task runs in a fresh fork of it.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import pickle
 import queue
 import re
@@ -15,8 +18,10 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextvars import ContextVar
 from functools import partial
+from importlib import import_module
 from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any
@@ -26,6 +31,7 @@ from halo_forge._util.processes.closing import Closeable, on_failure
 from halo_forge._util.processes.exiting import skip_collection_at_exit
 from halo_forge._util.processes.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge._util.processes.signals import stop_signals
+from halo_forge._util.speedups import speedups_enabled
 from halo_forge.advice import with_advice_of
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
@@ -37,6 +43,8 @@ from halo_forge.types.events import Event, Listener, Note
 _POLL_S = 0.1  # how quickly a cancellation is forwarded to the child
 _END_TIMEOUT_S = 10.0  # how long the process may take to exit after its last message
 _OWN_DESCRIPTOR = re.compile(r"/dev/stdin|/(dev|proc/self)/fd/\d+")  # the child has other files at these paths
+_EXECUTE = "halo_forge.runs.execute:execute"
+_IMPORTED_BY_A_RUN = ("scipy.special", "halo_forge.models.remote.engine")  # at their first use, so again in each fork
 # Chat messages for the caller's model function. The caller replies with a text, or with ``None`` to stop the run.
 _ChatMessages = list[dict[str, str]]
 _End = tuple[Any, HaloForgeError | None]  # the child's last message: what the task returned, and its error
@@ -44,7 +52,7 @@ _End = tuple[Any, HaloForgeError | None]  # the child's last message: what the t
 
 def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
     """Like `halo_forge.runs.execute.execute`, by `call_in_child`."""
-    result: Result = call_in_child("halo_forge.runs.execute:execute", spec, listener, cancel)
+    result: Result = call_in_child(_EXECUTE, spec, listener, cancel)
     return result
 
 
@@ -74,8 +82,27 @@ def call_in_child(task: str, argument: object, listener: Listener, cancel: threa
     Raises:
         RunKilled: the process ended without a result. Finished work is kept.
     """
+    if (forking := _forking_process.get()) is not None:
+        with _calls_go_to(None):  # a listener or a model function may start a run of its own
+            return forking.call_in_fork(task, argument, listener, cancel)
     with TaskProcess(task) as process:
         return process.call(argument, listener, cancel)
+
+
+@contextlib.contextmanager
+def forking_children() -> Iterator[None]:
+    """Let this thread's calls of `call_in_child` share their imports, which take longer than the rest of a start."""
+    with _ForkingProcess() as process, _calls_go_to(process if speedups_enabled("forked-runs") else None):
+        yield
+
+
+@contextlib.contextmanager
+def _calls_go_to(process: _ForkingProcess | None) -> Iterator[None]:
+    token = _forking_process.set(process)
+    try:
+        yield
+    finally:
+        _forking_process.reset(token)
 
 
 class TaskProcess(Closeable):
@@ -94,12 +121,12 @@ class TaskProcess(Closeable):
         elif isinstance(argument, Settings):
             _refuse_descriptors(value for name, value in argument if name not in ("output", "html"))
 
-        self._running = self._running or start_connected("halo_forge.runs.child", self._task)
+        self._running = self._running or self._start()
         child, connection = self._running
         with on_failure(self.close):
             # An interrupt here kills the child, which would wait for the rest of the message for ever.
             with on_failure(child.kill), contextlib.suppress(OSError):  # `_listen` detects a child that has exited
-                connection.send(pickle.dumps(argument))
+                self._send_call(connection, pickle.dumps(argument))
             try:
                 end = _listen(connection, child.process, listener, function, cancel)
             except BaseException:
@@ -124,8 +151,58 @@ class TaskProcess(Closeable):
         self._running = None
         with connection, child, contextlib.suppress(subprocess.TimeoutExpired):
             with contextlib.suppress(OSError):
-                connection.send(None)
+                self._send_end(connection)
             child.process.wait(_END_TIMEOUT_S)
+
+    def _start(self) -> tuple[Child, Connection]:
+        return start_connected("halo_forge.runs.child", self._task)
+
+    def _send_call(self, connection: Connection, argument: bytes) -> None:
+        connection.send(argument)
+
+    def _send_end(self, connection: Connection) -> None:
+        connection.send(None)
+
+
+class _ForkingProcess(TaskProcess):
+    """A child process that forks for each call (`_serve_in_forks`), so that no task sees what another has left."""
+
+    def __init__(self) -> None:
+        super().__init__(task="")
+
+    def call_in_fork(self, task: str, argument: object, listener: Listener, cancel: threading.Event) -> Any:
+        self._task = task
+        value = self.call(argument, listener, cancel)
+        with on_failure(self.close):
+            if cancel.is_set() or not self._end_fork():  # a cancellation may have sent an end already
+                self.close()
+        return value
+
+    def _end_fork(self) -> bool:
+        """Wait until the fork has exited and freed its memory. Returns whether the process can take another call."""
+        assert self._running is not None
+        child, connection = self._running
+        with contextlib.suppress(EOFError, OSError):
+            connection.send(None)
+            while connection.poll(_END_TIMEOUT_S):
+                if isinstance(connection.recv(), tuple):
+                    return True
+        child.kill()
+        return False
+
+    def _start(self) -> tuple[Child, Connection]:
+        return start_connected("halo_forge.runs.child")
+
+    def _send_call(self, connection: Connection, argument: bytes) -> None:
+        connection.send(self._task)
+        connection.send(argument)
+
+    def _send_end(self, connection: Connection) -> None:
+        connection.send(None)  # for the fork, if there is one
+        connection.send(None)
+
+
+_forking_process: ContextVar[_ForkingProcess | None] = ContextVar("forking_process", default=None)
 
 
 def _listen(
@@ -229,6 +306,45 @@ def _serve(descriptor: int, task: str) -> None:
             caller.send((None, Cancelled("stopped") if caller.cancel.is_set() else to_picklable_error(error)))
 
 
+def _serve_in_forks(descriptor: int) -> None:
+    """Import each task that the caller names, and `_serve` it in a fork. This process itself starts no thread."""
+    for signal_number in stop_signals():  # the fork handles them
+        signal.signal(signal_number, lambda *_: None)
+    connection = Connection(os.dup(descriptor))
+
+    while (task := _next_task(connection)) is not None:
+        for module in (task.partition(":")[0], *(_IMPORTED_BY_A_RUN if task == _EXECUTE else ())):
+            import_module(module)
+        if (pid := os.fork()) == 0:
+            connection.close()
+            _serve(descriptor, task)
+            return
+
+        if status := os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]):
+            _end_with(status)  # the fork may have sent half a message, after which only an EOF helps the caller
+        with contextlib.suppress(OSError):
+            connection.send((None, _killed_error(status)))  # the call's last message, unless the fork has sent one
+
+
+def _next_task(connection: Connection) -> str | None:
+    with contextlib.suppress(EOFError, OSError):
+        task: str | None = connection.recv()
+        return task
+    return None
+
+
+def _end_with(status: int) -> None:
+    """End this process with an exit status, or by the signal that a negative one stands for."""
+    if status < 0:
+        with contextlib.suppress(OSError):  # SIGKILL has no handler
+            signal.signal(-status, signal.SIG_DFL)
+        signal.raise_signal(-status)
+    os._exit(status)
+
+
 if __name__ == "__main__":
     skip_collection_at_exit()
-    _serve(int(sys.argv[1]), sys.argv[2])
+    if sys.argv[2:]:
+        _serve(int(sys.argv[1]), sys.argv[2])
+    else:
+        _serve_in_forks(int(sys.argv[1]))
