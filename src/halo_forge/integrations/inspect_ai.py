@@ -27,7 +27,7 @@ from inspect_ai.util import (
 )
 
 from halo_forge.errors import JudgeError, UserError, require_linux
-from halo_forge.judge import Judge
+from halo_forge.judge.interface import Judge
 from halo_forge.judge.workspace import Workspace
 from halo_forge.problems.rows import has_tests
 from halo_forge.sandbox.base import ThreadCancel

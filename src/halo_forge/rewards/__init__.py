@@ -27,8 +27,8 @@ from typing import Any
 
 from halo_forge.answers.extract.completions import is_chat_answer, trim_completion
 from halo_forge.errors import JudgeError, UserError, quote
-from halo_forge.judge import Judge
 from halo_forge.judge.client import default_workers
+from halo_forge.judge.interface import Judge
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, reference_of, row_of
 from halo_forge.rewards.episodes import Text, answer_and_problem

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from halo_forge.judge import Judge
+from halo_forge.judge.interface import Judge
 from halo_forge.problems.checks.screening import screen
 from halo_forge.problems.checks.set_warnings import stub_to_try
 from halo_forge.problems.checks.vacuous_tests import only_prints, printing_fault

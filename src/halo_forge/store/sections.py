@@ -12,8 +12,6 @@ from dataclasses import Field, dataclass, field, fields
 from functools import cache, partial
 from typing import Any, Self, get_type_hints
 
-from pydantic import TypeAdapter, ValidationError
-
 from halo_forge.types import JSONObject
 
 KEEPS_KEY = {"keeps_key": True}
@@ -47,7 +45,7 @@ class Section:
         values = {}
         for name, value in cls._upgraded(data).items():
             if name in readers:
-                with suppress(ValidationError):
+                with suppress(ValueError):  # pydantic's ValidationError is one
                     values[name] = readers[name](value)
         return cls(_original=_Original(data, values), **values)
 
@@ -97,12 +95,14 @@ def _keyed_fields(section: type[Section]) -> list[Field[Any]]:
 def _reader(annotation: Any) -> Callable[[Any], Any]:
     if isinstance(annotation, type) and issubclass(annotation, Section):
         return annotation.of
-    return partial(_checked, TypeAdapter(annotation))
+    from pydantic import TypeAdapter  # a judging process uses the store, but reads no section
+
+    return partial(_checked, TypeAdapter(annotation).validate_python)
 
 
-def _checked(adapter: TypeAdapter[Any], value: object) -> object:
+def _checked(validate: Callable[..., object], value: object) -> object:
     value = tuple(value) if isinstance(value, list) else value
-    adapter.validate_python(value, strict=True)
+    validate(value, strict=True)
     return value  # pydantic's copy would have 5.0 for 5
 
 

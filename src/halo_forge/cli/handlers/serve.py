@@ -21,7 +21,7 @@ from halo_forge.errors import UserError, option_of, pip_install, quote, quote_pa
 from halo_forge.integrations.environment import SETTINGS, Environment
 from halo_forge.integrations.serve.nemo_gym import folder
 from halo_forge.integrations.serve.sessions import Sessions
-from halo_forge.judge import Judge
+from halo_forge.judge.interface import Judge
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.store.ownership import declare
 

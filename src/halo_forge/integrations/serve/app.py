@@ -38,8 +38,8 @@ from halo_forge.integrations.serve.local_only import LocalOnly
 from halo_forge.integrations.serve.nemo_gym import bodies
 from halo_forge.integrations.serve.programs import ProgramRunner
 from halo_forge.integrations.serve.sessions import COOKIE, Sessions
-from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, installed_version
+from halo_forge.judge.interface import Judge
 from halo_forge.models.wire.served.reading import RequestError
 from halo_forge.problems.rows import reference_of
 from halo_forge.problems.wire import WireProblem
