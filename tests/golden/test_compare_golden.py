@@ -8,7 +8,7 @@ from itertools import product
 
 import numpy as np
 import pytest
-from scipy.stats import permutation_test, ttest_rel
+from scipy.stats import binomtest, permutation_test, ttest_rel
 
 from halo_forge.comparison.power import Power, fewest_differing, power
 from halo_forge.comparison.statistics import Counts, difference, holm, interval, sign_flip
@@ -170,3 +170,9 @@ def test_means_of_the_metrics_on_request() -> None:
     assert mean_of([(10, 7), (2, 2)], 3, pass_hat_k).value is None
     with pytest.raises(ValueError, match="tau"):
         mean_of(counts, 3, lambda n, c, k: g_pass_at_k(n, c, k, 0))
+
+
+def test_the_sign_test_is_scipys_binomial_test() -> None:
+    for better, worse in [*product(range(1, 13), range(13)), (60, 90), (1_100, 1_000), (300, 2)]:
+        expected = pytest.approx(binomtest(better, better + worse).pvalue, rel=1e-15, abs=0)
+        assert sign_flip(*discordant(better, worse, 3), 1) == (expected, Method.MCNEMAR)

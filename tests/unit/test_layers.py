@@ -9,20 +9,63 @@ from pathlib import Path
 import pytest
 
 import halo_forge
+from support.results.comparing import discordant, write_result
 
 pytestmark = pytest.mark.extended
 
 
+_COMMAND = "from halo_forge.cli.main import main; main()"
+_ALWAYS_HEAVY = "scipy.stats aiohttp jinja2 .training .runs.spec .judge .verifiers.registry"
+
+
+def modules_after(code: str, *arguments: str, folder: Path | None = None) -> set[str]:
+    program = f"import atexit, sys; atexit.register(lambda: print(*sys.modules, file=sys.stderr)); {code}"
+    command = [sys.executable, "-c", program, *arguments]
+    return set(subprocess.run(command, cwd=folder, capture_output=True, text=True, check=True).stderr.split())
+
+
+def among(loaded: set[str], names: str) -> set[str]:
+    """Those of `names` that are loaded. A name that starts with a dot is one of ours."""
+    return loaded & {f"halo_forge{name}" if name.startswith(".") else name for name in names.split()}
+
+
+@pytest.mark.parametrize(
+    ("command", "needless"),
+    [
+        ("manual costs", "numpy rich .types .store .problems .results"),
+        ("cache", "numpy .types .store .problems .results"),
+        ("data list", "numpy .results .comparison .sandbox.registry"),
+        ("benchmark report a.json", "markdown_it .sandbox.registry"),
+        ("benchmark compare a.json b.json", "markdown_it .sandbox.registry"),
+    ],
+)
+def test_a_small_command_imports_only_what_it_needs(
+    command: str, needless: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    for name, pairs in zip(("a.json", "b.json"), discordant(12, 1, 5), strict=True):
+        write_result(tmp_path / name, pairs)
+    assert among(modules_after(_COMMAND, *command.split(), folder=tmp_path), f"{_ALWAYS_HEAVY} {needless}") == set()
+
+
+def test_loading_a_result_imports_nothing_that_computes_or_shows_one(tmp_path: Path) -> None:
+    write_result(tmp_path / "a.json", [(2, 1), (2, 0)])
+    loaded = modules_after("import halo_forge; halo_forge.load_result('a.json')", folder=tmp_path)
+    assert among(loaded, f"{_ALWAYS_HEAVY} numpy rich .results.summary .problems.jsonl .models") == set()
+
+
+def test_the_judging_process_imports_no_reader_of_problems() -> None:
+    assert among(modules_after("import halo_forge.judge.process"), "pydantic asyncio .problems.rows .models") == set()
+
+
 def test_a_trainer_gets_no_store_models_or_sandbox_with_the_rewards() -> None:
-    code = "import sys, halo_forge.rewards; print(*sys.modules)"
-    loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
+    loaded = modules_after("import halo_forge.rewards")
     assert "halo_forge.judge" in loaded
     assert not {f"halo_forge.{name}" for name in ("store", "models", "sandbox", "runs")}.intersection(loaded)
 
 
 def test_a_run_starts_without_the_comparisons() -> None:
-    code = "import sys, halo_forge.cli.handlers.benchmark; sys.exit('halo_forge.comparison' in sys.modules)"
-    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
+    assert "halo_forge.comparison" not in modules_after("import halo_forge.cli.handlers.benchmark")
 
 
 def test_few_files_outside_the_tasks_know_the_built_in_kinds() -> None:

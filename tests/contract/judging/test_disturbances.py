@@ -19,7 +19,7 @@ import pytest
 from halo_forge._util.caching.cache import own_entries, part_directory, remove_directory
 from halo_forge.integrations.serve.app import JudgeServer
 from halo_forge.integrations.serve.programs import ProgramRunner
-from halo_forge.judge import Judge
+from halo_forge.judge.interface import Judge
 from halo_forge.judge.opening import OpenJudge, open_judge
 from halo_forge.problems.rows import read_row
 from halo_forge.sandbox.base import Tier

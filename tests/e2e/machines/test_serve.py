@@ -27,8 +27,8 @@ from halo_forge.cli.handlers.serve import check_access, listen, run_server
 from halo_forge.errors import UserError
 from halo_forge.integrations.serve import app
 from halo_forge.integrations.serve.programs import ProgramRunner
-from halo_forge.judge import Judge
 from halo_forge.judge.client import no_verdict
+from halo_forge.judge.interface import Judge
 from halo_forge.types import Verdict
 from halo_forge.verifiers.config import JudgeConfig
 from support.patience import LONG_S, SOON_S

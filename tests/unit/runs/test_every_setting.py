@@ -14,9 +14,9 @@ import pytest
 
 from halo_forge.comparison.checks import obstacles, setting_differences
 from halo_forge.errors import UserError, option_of
-from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, NodeJob
 from halo_forge.judge.cluster.servers import ServerCluster
+from halo_forge.judge.interface import Judge
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.controls import CONTROLS
 from halo_forge.results.revisions import how_to_judge_again, judging_options
