@@ -7,7 +7,7 @@ import json
 import sys
 from pathlib import Path
 
-from tools.manual import cache, environment, links, options, services
+from tools.manual import cache, environment, keys, links, options, services
 
 from halo_forge.problems.own_files.exact import row_schema
 
@@ -24,6 +24,7 @@ def main() -> str | None:
     mistakes = []
     pages = {"options.md": options.page(), "environment.md": environment.page(), "cache.md": cache.page()}
     pages["services.md"] = services.page()
+    pages["keys.md"] = keys.page()
     generated = {name: _NOTICE + text for name, text in pages.items()}
     generated["problem.schema.json"] = json.dumps(row_schema(), indent=1) + "\n"
     for name, text in generated.items():

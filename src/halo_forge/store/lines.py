@@ -107,7 +107,7 @@ class PhaseSpans:
 
 
 class GeneratedLine(msgspec.Struct, frozen=True, kw_only=True):
-    """A line of ``x.generated.jsonl``. Definitions: docs/reference/results.md."""
+    """A line of ``x.generated.jsonl``."""
 
     problem_id: str
     index: Count
@@ -135,7 +135,15 @@ class GeneratedLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class JudgedLine(GeneratedLine, frozen=True, kw_only=True):
-    """A line of ``x.samples.jsonl``. Definitions: docs/reference/results.md."""
+    """A line of ``x.samples.jsonl``, which lies beside the result ``x.json``.
+
+    `Sample` and `Verdict` describe the other keys.
+
+    Attributes:
+        passed: whether the outcome is ``accepted``.
+        judge_revision: the revision of the judge that gave the verdict.
+        times: the Unix times of generating and judging, and their sessions.
+    """
 
     outcome: Outcome
     passed: bool = False

@@ -1,6 +1,6 @@
 """`RunRecord`: the settings of a run, as ``x.run.json`` and the ``run`` section of a result have them.
 
-Code reads them only through these fields, which have the names of their keys. docs/reference/results.md defines them.
+Code reads them only through these fields, which have the names of their keys. Their descriptions are for users.
 A setting that is only stored and compared, such as ``top_p``, needs no field. `halo_forge.store.sections` has the rules
 of reading and writing, and `halo_forge.legacy.runs` gives a stored record today's shape.
 """
@@ -38,7 +38,26 @@ def without_secrets(run: JSONObject) -> JSONObject:
 
 @dataclass(frozen=True, kw_only=True)
 class ModelRecord(Section):
-    """The model. The first fields are those of `halo_forge.models.base.ModelInfo`."""
+    """The model.
+
+    The first fields are those of `halo_forge.models.base.ModelInfo`, and a device is a `Placement` of that module.
+
+    Attributes:
+        name, source: its name, and its path, id or URL.
+        engine, engine_version: what ran it.
+        sha256, size_bytes: the hash and the size of its weights.
+        deterministic: whether the same seed gives the same text.
+        stages: an id for each stage of its training by halo-forge.
+        prompt_style, thinking: those that were in effect.
+        template_date: the date that the chat template prints, or ``today``.
+        fingerprint: what a server shows of the weights.
+        omitted_settings: the sampling settings that a server refused.
+        devices: where it ran: the `device`, the `gpu_layers` of its `layers`, and `weights_gb`.
+        mixed_prompts: the revisions of the prompts, if merged shards differed.
+        cannot_continue: true if a higher token limit cannot finish the cut answers.
+        thinking_opened: the tag with which the chat template opens the thinking, if the texts came without it.
+        remote: true if a remote server answered.
+    """
 
     name: str | None = None
     source: str | None = None
@@ -53,21 +72,21 @@ class ModelRecord(Section):
 
     prompt_style: str | None = None
     thinking: bool | None = field(default=None, metadata=KEEPS_KEY)
-    template_date: str | None = None  # see `PromptChoice.date`
-    fingerprint: JSONObject | None = None  # of a server's weights
+    template_date: str | None = None
+    fingerprint: JSONObject | None = None
     trainer_log: str | None = None  # see `halo_forge.models.weights.trainer_log.log_digest`
     grows_context: bool | None = None  # whether the run has started with a short context in Ollama
     model_name_or_path: str | None = None  # as SWE-bench's predictions name the model
 
     # What the sessions of the run have found out.
-    omitted_settings: tuple[str, ...] = ()  # a server has refused them
-    devices: tuple[JSONObject, ...] = ()  # each is a `halo_forge.models.base.Placement`
+    omitted_settings: tuple[str, ...] = ()
+    devices: tuple[JSONObject, ...] = ()
     load_time: float | None = None
     weights_warning: str | None = None  # why a server's model may have changed
-    mixed_prompts: tuple[int, ...] = ()  # their revisions, if merged shards differed in them
+    mixed_prompts: tuple[int, ...] = ()
     lacks_template: bool | None = None  # whether a server refused chat prompts, and got completion prompts instead
-    cannot_continue: bool | None = None  # whether a server is unable to finish the cut answers
-    thinking_opened: str | None = None  # the start mark that a server's texts lack, as its chat template writes it
+    cannot_continue: bool | None = None
+    thinking_opened: str | None = None
     remote: bool = False
 
     @property
@@ -108,7 +127,11 @@ class ModelRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class AgentRecord(Section):
-    """See `halo_forge.solvers.base.AgentSettings`."""
+    """An agent's `format`, `max_steps`, `prompts`, `max_cost`, `prices`, `program`, `program_version`,
+    `without_files`, and a digest of `with_files`.
+
+    See `halo_forge.solvers.base.AgentSettings`.
+    """
 
     format: str | None = None
     max_steps: int | None = field(default=None, metadata=KEEPS_KEY)
@@ -133,7 +156,17 @@ class FewShotRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class SamplingRecord(Section):
-    """See `halo_forge.models.base.SamplingSettings`. A setting that was left to the model is ``None``."""
+    """The settings of sampling and the seeds. A setting that was left to the model is ``None``.
+
+    See `halo_forge.models.base.SamplingSettings`.
+
+    Attributes:
+        temperature, top_k, repetition_penalty, max_tokens, think_budget, stop_after_code, prompt_revision,
+            prompt_style, system_prompt, thinking, reasoning_effort, fim_template, few_shot, request_fields: as their
+            options.
+        from_model: the settings that the model's files supplied.
+        think_room: what the default token limit adds to `max_tokens`.
+    """
 
     temperature: float | None = None
     top_k: int | None = None
@@ -161,7 +194,11 @@ class SamplingRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class ProblemsRecord(Section):
-    """The problems. A result describes the set, and ``x.run.json`` has hashes by problem id."""
+    """The set's `name`, `count`, `hash` and `languages`, the `source` and `revision` of a download, the `dates` of its
+    contests, and the `edits` of its tasks.
+
+    That is what a result has. ``x.run.json`` has hashes by problem id instead.
+    """
 
     name: str | None = None
     count: int | None = None
@@ -185,7 +222,7 @@ class ProblemsRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class SamplesFileRecord(Section):
-    """The file of samples that ``benchmark score`` judges."""
+    """The `name` of a scored file, its `thinking_opened`, and that option's value in `thinking_given`."""
 
     name: str | None = None
     sha256: str | None = None
@@ -197,12 +234,16 @@ class SamplesFileRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class LimitsRecord(Section):
+    """A program's `cpu_s` and `memory_mb`."""
+
     cpu_s: float | None = None
     memory_mb: float | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
 class SandboxRecord(Section):
+    """Its `tier`, which is ``strict``, ``confined`` or ``unsafe``. `also` lists other tiers that were used."""
+
     tier: str | None = None
     description: str | None = None
     also: tuple[str, ...] = ()
@@ -219,6 +260,8 @@ class SandboxRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class ProtocolRecord(Section):
+    """Its `name` and `harness`, and the settings that you have `changed`."""
+
     name: str | None = None
     harness: str | None = None
     changed: JSONObject | None = None
@@ -226,7 +269,10 @@ class ProtocolRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class ShardRecord(Section):
-    """Which part of a selection of problems a result covers, and how ``benchmark merge`` finds that selection."""
+    """The shard's `number`, and the `count` of shards.
+
+    The other fields let ``benchmark merge`` find the selection of problems that was divided.
+    """
 
     number: int | None = None
     count: int | None = None
@@ -237,7 +283,7 @@ class ShardRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class ClusterRecord(Section):
-    """The judged samples and an agent's commands, by machine."""
+    """The samples that each of the `machines` judged, and the agent's `commands` that it ran."""
 
     machines: dict[str, int] = field(default_factory=dict)
     commands: dict[str, int] = field(default_factory=dict)
@@ -253,7 +299,19 @@ class LooksRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class RunRecord(Section):
-    """All that is recorded about a run. Another tool's result may lack any of it."""
+    """The settings of a run: a result's key `run`.
+
+    Another tool's result may lack any of them.
+
+    Attributes:
+        max_tokens_given: whether you gave ``--max-tokens``.
+        max_tokens_origin: ``default``, ``chosen``, or ``former_default`` in a resumed run.
+        verifier, samples, tries, feedback, prompts: as their options.
+        tools, packages: the versions of the toolchains, and of the packages of ``--python``.
+        options: the arguments that repeat the run.
+        date: when the latest sample was generated, in UTC.
+        note: the text of ``--note``.
+    """
 
     # Where the samples come from.
     model: ModelRecord = field(default_factory=ModelRecord, metadata=KEEPS_KEY)
@@ -269,8 +327,8 @@ class RunRecord(Section):
     verifier: str | None = None
     limits: LimitsRecord = field(default_factory=LimitsRecord)
     sandbox: SandboxRecord = field(default_factory=SandboxRecord)
-    tools: JSONObject = field(default_factory=dict, metadata=KEEPS_KEY)  # versions by name
-    packages: JSONObject | None = None  # those of --python
+    tools: JSONObject = field(default_factory=dict, metadata=KEEPS_KEY)
+    packages: JSONObject | None = None
 
     # Only in ``x.run.json``.
     format: int | None = None
@@ -289,8 +347,8 @@ class RunRecord(Section):
     platform: str | None = None
     prompts: str | None = None
     key: dict[str, str] = field(default_factory=dict)
-    options: tuple[str, ...] | None = None  # of the command that repeats the run
-    date: str | None = None  # of the latest answer, in ISO 8601
+    options: tuple[str, ...] | None = None
+    date: str | None = None
     note: str | None = None
     part_of: str | None = None  # the result from which ``benchmark decide`` drew the counts
     looks: LooksRecord = field(default_factory=LooksRecord)

@@ -1,6 +1,6 @@
 """Results for other programs: a `Comparison` or a `Leaderboard` as JSON and CSV, with unrounded numbers.
 
-docs/reference/compare.md lists the keys.
+`make docs` writes docs/reference/keys.md from the sections ``Keys:`` of the docstrings.
 """
 
 from __future__ import annotations
@@ -32,7 +32,25 @@ def to_json(compared: Comparison | Leaderboard) -> JSONObject:
 
 
 def _document(compared: Comparison | Leaderboard, gate_baseline: str) -> JSONObject:
-    """A gate holds the models against the leaderboard's baseline, even on a benchmark where that has no result."""
+    """The output of ``benchmark compare --format json``. The CSV adds `largest_cause`, `largest_cause_share` and
+    `no_score`.
+
+    A gate holds the models against the leaderboard's baseline, even on a benchmark where that has no result.
+
+    Keys:
+        headline: the conclusion as a sentence.
+        k, tries, baseline: the k and the number of tries that were tested, and the baseline's name.
+        gate, models, pairs: see below. The pairs with the baseline come first.
+        ranking: best first, each with `name`, `rank`, `value`, `interval`, `range` if samples are lost, `may_be_best`
+            and `beaten_by`.
+        absent: each `model` without a score, with the `benchmark` and the `reason`.
+        unbeaten: for each known cost, the models on the Pareto front.
+        by_category: each category's `problems`, and each model's `pass_at_k`.
+        failed_by_all: the tests that every model failed, by task.
+        forced, notes: the checks that ``--force`` overrode, and notes for the reader.
+        benchmarks: with several benchmarks, a comparison for each. A model then has its `mean`, and `scores` with
+            `value`, `interval` and `standing` (``best``, ``not_distinguishable_from_best`` or ``behind``).
+    """
     details: JSONObject
     if isinstance(compared, Leaderboard):
         models = [_leaderboard_row(compared, model) for model in compared.models]
@@ -77,6 +95,14 @@ def _pairs_and_categories(comparison: Comparison) -> JSONObject:
 
 
 def _gate(compared: Comparison | Leaderboard, baseline: str) -> JSONObject | None:
+    """The key `gate`, which is ``None`` without ``--require``.
+
+    Keys:
+        require, margin_points: the requirement.
+        outcome: ``passed``, ``failed`` or ``undecided``.
+        models: each with `name`, `outcome`, `difference`, `interval` and `sentence`. If it is undecided,
+            `more_problems` or a total of `samples_needed` per problem would probably decide.
+    """
     if (gate := compared.gate) is None:
         return None
     fields: JSONObject = {**asdict(gate.rule), "outcome": gate.outcome}
@@ -108,6 +134,21 @@ def _score(board: Leaderboard, model: str, benchmark: str) -> JSONObject | None:
 
 
 def _row(row: Row) -> JSONObject:
+    """An entry of `models`.
+
+    Keys:
+        name, file, model: the result's name, its path, and the measured model.
+        total, solved, missing, unscored, unfinished, ended_at_time_limit, generation_time, verification_time,
+            energy_wh, caveats, causes: as in a result.
+        samples, tokens: the judged samples, and the generated tokens.
+        pass_rate, pass_at_k, metrics, compile_rate: each with `value` and `interval`. pass@k also has the
+            `rerun_standard_error` for new samples of the same problems.
+        changed_causes: each `cause` that has changed from the baseline, with its shares `before` and `after`,
+            `problems`, `example` and `p_holm`.
+        fell_most: the ten problems that fell most from the baseline.
+        size_bytes, peak_memory_gb, gpu_peak_memory_gb, tokens_per_second, wh_per_solved, cost_per_solved,
+            prompt_tokens_per_episode, completion_tokens_per_episode, cost_per_episode: its costs.
+    """
     result = row.result
     return {
         "name": result.name,
@@ -146,6 +187,23 @@ def _causes(comparison: Comparison, causes: ComparedCauses, name: str) -> JSONOb
 
 
 def _pair(pair: Pair, tested_pairs: int) -> JSONObject:
+    """An entry of `pairs`.
+
+    Keys:
+        a, b, problems: the names of the two results, and the number of their common problems.
+        difference, interval, rerun_standard_error: a minus b, its 95% interval, and its standard error for new samples.
+        p_value, p_holm, method: the p-value, the same after Holm's correction, and its test.
+        look_alpha: the level of the interim analysis at which ``benchmark decide`` stopped.
+        distinguishable, direction: whether the difference is significant, and whether a is ``better``, ``worse`` or
+            ``not_distinguishable``.
+        verdict, sentence, why_not: the conclusion in words, or why the pair could not be tested.
+        depends_on_cut, depends_on_lost: whether cut answers or lost samples leave it open.
+        smallest_gap, problems_needed: the smallest difference that these problems can detect, and the problems that the
+            observed one needs.
+        better, worse, equal: the problems on which a passes a larger, smaller or equal share of its samples.
+        solved_by_a_only, solved_by_b_only: the problems that only one of them solved.
+        effort: for agents, the `change`, `interval`, `p_holm` and `distinguishable` of tokens, steps and cost.
+    """
     return {
         "a": pair.a,
         "b": pair.b,

@@ -148,7 +148,14 @@ def to_markdown(decision: Decision) -> str:
 
 
 def to_json(decision: Decision) -> JSONObject:
-    """The comparison's JSON, with the key ``decision``."""
+    """``decision.json`` is a comparison with its own `headline`, and with these keys under `decision`.
+
+    Keys:
+        finding: ``better``, ``worse``, ``within_margin`` or ``undecided``.
+        outcome, more_problems: as in a gate.
+        planned, looks: the planned interim analyses, and those that were done, with their `difference` and `interval`.
+        ended_at_time_limit: true if ``--max-time`` has ended it.
+    """
     looks = [
         {**asdict(analysis.look), "difference": analysis.difference, "interval": [analysis.low, analysis.high]}
         for analysis in decision.looks

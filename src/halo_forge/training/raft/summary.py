@@ -1,7 +1,7 @@
 """Builds RAFT's ``summary.json``: each cycle's metrics, the test scores before and after, and their differences.
 
 Nothing is run here. In counts, `n` is the number of a problem's judged samples, and `c` the number that passed.
-`halo_forge.results.raft_run` reads the file, and describes its keys.
+`halo_forge.results.raft_run` reads the file.
 """
 
 from __future__ import annotations
@@ -187,7 +187,21 @@ def _figures_of_tries(path: Path, result: Result) -> JSONObject:
 
 
 def training_figures(figures: TrainFigures) -> JSONObject:
-    """The metrics of one training. The individual steps are in the file `halo_forge.training.job.FIGURES` beside it."""
+    """The key `training` of ``cycle.json`` and ``sft.json``.
+
+    The individual steps are in the file `halo_forge.training.job.FIGURES` beside it.
+
+    Keys:
+        examples, examples_left_out, longest_example: the examples that were learned, those that were too long, and the
+            tokens of the longest other one.
+        steps, epochs, learning_rate, frozen_layers, gradient_checkpointing: the settings that were used, with the peak
+            learning rate.
+        layers: the number of trained weight tensors of each kind.
+        end_token: the end token, if it was replaced.
+        update_kept_after_rounding: the share of the adapter's update that the merged model keeps in its data type.
+        kl_to_base, same_greedy, log_prob_gap_after_rounding: the adapter's divergence from the starting model, and two
+            checks of the merge; ``None`` if the model was too large for its GPU.
+    """
     norms = [step.grad_norm for step in figures.steps]
     losses = [step.loss for step in figures.steps]
     start, end = loss_start_and_end(losses, figures.pass_steps)
@@ -258,6 +272,20 @@ def _as_json(estimate: Estimate) -> JSONObject:
 
 
 def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObject:
+    """The ``summary.json`` of ``benchmark full`` and ``raft train``.
+
+    Keys:
+        model, chosen_cycle, final_model: the starting model, the chosen cycle, and the path of its model.
+        teacher: its `name`, `prompt_tokens`, `completion_tokens`, `seconds`, `energy_wh` and `usd`.
+        cycles, sham: the ``cycle.json`` of each, with its rates on the `dev` problems.
+        base_dev: the starting model's rates on the dev problems.
+        test: the rates of the `baseline`, `final` and `sham` models, and their `differences`. An agent also has a
+            `format_rate`.
+        greedy, also: further tests with the same keys, plus `prompts` and `temperature`. If `greedy` is ``None``,
+            `greedy_skipped` says why.
+        causes: the shares of the largest causes in all `stages`, on which `problems`, and their significant `changes`.
+        tested_before: true if cycles were added after the test problems had been used.
+    """
     greedy = greedy_test(plan, paths)
     cycles = [_cycle_record(cycle) for cycle in paths.cycles(plan.cycles)]
     if plan.teacher is not None:
