@@ -188,7 +188,7 @@ check: $(VENV)/installed-dev
 	$(BIN)/mypy
 	$(BIN)/python -m tools.manual --check
 
-# The pages of options and environment variables.
+# The generated pages, such as those of options and keys.
 docs: $(VENV)/installed
 	$(BIN)/python -m tools.manual
 

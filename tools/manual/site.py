@@ -30,7 +30,7 @@ def navigation() -> list[Any]:
         {"Reference": _listed_in("docs/reference/README.md", "docs/reference/")},
         {"Measurements": [f"benchmarks/{name}.md" for name in ("RESULTS", "raft/README", "TESTED", "README")]},
         {"Project": ["CHANGELOG.md", "SECURITY.md", "CONTRIBUTING.md"]},
-        {"Internals": [str(page.relative_to(ROOT)) for page in sorted(ROOT.glob("docs/internals/*.md"))]},
+        {"Design": "docs/design.md"},
     ]
 
 

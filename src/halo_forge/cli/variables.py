@@ -58,8 +58,8 @@ SETTINGS = {
         "The highest Landlock ABI version to use, for testing the behaviour on an older kernel."
     ),
     "HALO_FORGE_SPEEDUPS": _passed(
-        "`off` disables the [optimisations of judging](../internals/judging.md), of streams and of "
-        "[llama.cpp's sampling](../internals/engines.md#local-engines). Results stay the same, but take longer. "
+        "`off` disables the [optimisations of judging](../design.md#optimisations), of streams and of "
+        "llama.cpp's sampling. Results stay the same, but take longer. "
         "`no-resident-javac`, `no-direct-go` and [`no-known-hashes`](engines.md#loading-and-hangs) disable one each, "
         "and a comma joins them. `off` and `no-native` also ignore llama.cpp's "
         "[build for this CPU](engines.md#a-faster-build-for-your-cpu), whose texts differ."

@@ -4,7 +4,12 @@ A running request is reserved at its token limit, because the earlier answers sa
 bill can pass the limit only by a request that runs alone.
 
 The ledger gets an estimate before a request is sent, which stays if the process is killed, and the counts when they
-arrive. docs/internals/servers.md lists the estimates.
+arrive.
+
+A request that never gets its counts keeps a high estimate, because a service may bill hidden thinking, and may write on
+after the connection is lost. If it has streamed tokens, that is a multiple of those, plus an allowance for each silent
+second. If it has shown nothing, it may be booked at its whole token limit. A request that is refused or fails at once
+is free.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 A fact is an observation, not a cause: `count_facts` therefore counts it among the passed episodes too.
 benchmarks/reports/view.py has the rule by which the facts were chosen, and docs/reference/report.md defines them.
+
+In 500 published episodes, breaking tests and changing other files than the reference were clearly more frequent among
+the failures. Trying the network, changing nothing and repeating a command were not. They are kept because they point to
+a fault of the set-up.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 Slurm and systemd stop a job by signalling each of its processes, in no fixed order. So a command can end before
 halo-forge has its own signal. The kernel does not say who sent a signal, and only a second run shows whether a program
 signals itself.
+
+Limits: if only a child of a program is signalled, and the run is not stopped, the failure counts.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 This runs on the host. `ZygotePool` starts zygotes on demand, one for each command that runs in parallel.
 `ForkedProcess` sends one command (a job) to a zygote, and lets `supervise` measure and kill its processes.
+
+Zygotes are not pinned to a CPU. On two cores, that saves less than a tenth of the time with two workers, and nothing
+with one.
 """
 
 from __future__ import annotations

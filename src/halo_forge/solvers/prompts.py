@@ -34,7 +34,8 @@ COMPLETE_CODE = (
 )
 """Asks a chat model to complete a code prompt in revision 1. Some models take it literally, and add nothing."""
 COMPLETE_FUNCTION = "Write a self-contained {language} solution to the following problem, in one code block.\n\n{code}"
-"""Asks the same since revision 2. It was chosen by measurement; see benchmarks/models/wordings.py."""
+"""Asks the same since revision 2. Other wordings made Granite 4.0 350M leave functions without a body. This one was
+chosen on HumanEval, so that model's score there may be slightly optimistic."""
 
 
 def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:

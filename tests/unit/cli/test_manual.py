@@ -71,8 +71,8 @@ def test_a_terminal_gets_no_markdown_and_whole_commands(
 def test_the_list_has_every_page(capsys: pytest.CaptureFixture[str]) -> None:
     run_manual(ManualOptions())
     names = re.findall(r"^  (\S+)", capsys.readouterr().out, re.MULTILINE)
-    assert len(names) == len([file for file in DOCS.glob("*/*.md") if file.stem != "README"])
-    assert {"agents", "internals/agents", "troubleshooting"} <= set(names)
+    assert len(names) == len([file for file in DOCS.rglob("*.md") if file.stem != "README"])
+    assert {"agents", "design", "troubleshooting"} <= set(names)
 
 
 def test_a_misspelt_page_gets_the_right_name() -> None:
@@ -98,5 +98,5 @@ def test_messages_cite_pages_by_the_command_that_prints_them() -> None:
         has_help = file.parent.name == "commands"
         docstrings = {node.value for node in nodes if isinstance(node, ast.Expr) and not has_help}
         shown = (str(node.value) for node in nodes if isinstance(node, ast.Constant) and node not in docstrings)
-        with_paths += (text for text in shown if re.search(r"docs/(guide|reference|internals)/", text))
+        with_paths += (text for text in shown if re.search(r"docs/(guide/|reference/|design)", text))
     assert with_paths == []

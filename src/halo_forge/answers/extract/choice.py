@@ -2,7 +2,11 @@
 
 With tests it is the last complete block that they can test. Without tests any tiny program would pass, so it is the
 largest block, or a later version of it. No compiler takes part in the choice: a reward would teach a model to offer
-many blocks. docs/internals/judging.md has the rules.
+many blocks.
+
+A later block is a *version* of an earlier one if it defines the same names, or is another whole program. It must be at
+least half as large, so that a stub hides no broken answer. An *example* only uses what another block defines. Neither
+an example nor unfinished code (`completeness`) replaces a complete block.
 """
 
 from __future__ import annotations

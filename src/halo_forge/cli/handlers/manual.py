@@ -16,7 +16,7 @@ from halo_forge.host import program
 
 _PACKAGE = Path(halo_forge.__file__).parent
 _PLACES = (_PACKAGE / "docs", _PACKAGE.parents[1] / "docs")  # in a wheel, and in a clone
-_PARTS = ("guide", "reference", "internals")
+_PARTS = {"Guide": "guide/*.md", "Reference": "reference/*.md", "Design": "design.md"}
 _MAX_MATCHES = 15
 
 
@@ -36,15 +36,14 @@ def run_manual(options: ManualOptions) -> int:
 
 
 def pages_in(folder: Path) -> dict[str, Path]:
-    """The pages by name. The internals have a prefix, because they share names with the reference."""
-    files = (file for part in _PARTS for file in sorted((folder / part).glob("*.md")) if file.stem != "README")
-    return {f"internals/{file.stem}" if file.parent.name == "internals" else file.stem: file for file in files}
+    """The pages by name."""
+    files = (file for pattern in _PARTS.values() for file in sorted(folder.glob(pattern)))
+    return {file.stem: file for file in files if file.stem != "README"}
 
 
 def _page_name(given: str) -> str:
     """The name of a page. A link or a path from another page works too."""
-    path = Path(given.partition("#")[0])
-    return f"internals/{path.stem}" if path.parent.name == "internals" else path.stem
+    return Path(given.partition("#")[0]).stem
 
 
 def _text_of(name: str, file: Path, anchor: str = "") -> str:
@@ -77,10 +76,10 @@ def _print_matches(query: str, pages: dict[str, Path]) -> None:
 
 def _print_list(pages: dict[str, Path], folder: Path) -> None:
     width = max(map(len, pages))
-    for part in _PARTS:
-        typer.echo(f"{part.capitalize()}:")
+    for part, pattern in _PARTS.items():
+        typer.echo(f"{part}:")
         for name, file in pages.items():
-            if file.parent.name == part:
+            if file.match(pattern):
                 typer.echo(f"  {name:{width}}  {_title_of(file)}")
         typer.echo()
     typer.echo(f"`halo-forge manual PAGE` prints one, and `halo-forge manual WORD` searches. The files are in {folder}")

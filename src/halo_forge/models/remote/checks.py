@@ -1,6 +1,9 @@
 """Check that a server's answer comes from the requested model, covers the whole prompt, and obeys ``--thinking``.
 
 Servers can get all three wrong without reporting an error. Whether the answer is correct is not checked here.
+
+A prompt counts as cut if the server reports too few tokens for its words. Some servers leave cached tokens out of that
+count, so the first such prompt is sent again with a new start, which no cache has.
 """
 
 from __future__ import annotations

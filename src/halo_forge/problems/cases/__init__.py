@@ -6,6 +6,8 @@ prompt counts only for the code in it, such as a signature, and never for its wo
 
 `signatures` finds the function, `values` reads its arguments, `operations` reads the cases of a class, `assertions`
 reads cases that are written as code, and `apps_notation` looks for that of APPS in a whole file.
+
+These rules keep existing files working, and none is to be added. For a layout that they misread, users write a loader.
 """
 
 from __future__ import annotations

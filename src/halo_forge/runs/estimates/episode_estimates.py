@@ -1,7 +1,8 @@
 """Estimates an agent's typical tokens and cost. The upper bound in a run's plan is often a thousand times too high.
 
-The tokens per step, and the number of steps for SWE-bench, are fitted to the published means of a thinking model
-(docs/internals/agents.md). The number of steps for other problems is an assumption.
+The tokens per step, and the number of steps for SWE-bench, are fitted to the means that neuralmagic/evals-refresh
+reports for Qwen3.8-27B, which thinks. Gemini 3 Pro's published trajectories take a quarter of those tokens or less. The
+number of steps for other problems is an assumption.
 """
 
 from __future__ import annotations

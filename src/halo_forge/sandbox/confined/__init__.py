@@ -10,4 +10,8 @@ Every command runs in a fork of a prestarted process (a zygote), behind three la
 
 The first layer and at least one of the others are required. docs/reference/sandbox.md lists what differs from the
 strict sandbox.
+
+Limits: the monitor's CPU time counts towards the program's. A signal handler without ``SA_RESTART`` can interrupt the
+calls that it checks. A workspace's real path shows in /proc/self/maps and in the address of a Unix socket. If all of
+halo-forge's processes are killed at once, a sleeping child may survive, but it cannot open or execute anything.
 """

@@ -1,6 +1,9 @@
 """Measures the files and sockets of a running command (a job) in the confined sandbox. `supervise` polls this.
 
 No file system of limited size stops it from filling the disk, so a job is killed once its files exceed their limit.
+
+Limits: a tree of many files is scanned up to `_MAX_PAUSE_S` apart, unless the disk's free space shows that it has
+grown. So the excess is noticed later if another process frees space at the same time.
 """
 
 from __future__ import annotations

@@ -4,6 +4,12 @@ It replaces namespaces, and runs in the zygote, the parent of each sandboxed com
 job's calls and passes them here. The handlers are in `file_calls`, `alias_calls`, `socket_calls` and `process_calls`.
 Once the monitor has stopped listening, all those calls fail, so what is left of a job can neither open a file nor start
 a process.
+
+These round trips are most of the confined sandbox's cost, but none can be left to the kernel. Most calls are ``stat``,
+which Landlock does not restrict, so a program would learn the sizes and times of the user's files. A seccomp filter
+cannot read a path, so it cannot tell an ordinary one from an alias such as /testbed, nor the ``fstat`` of glibc 2.33 to
+2.38 from the ``stat`` of any other file. And Landlock cannot hide a directory inside a readable one, such as the
+packages below /usr.
 """
 
 from __future__ import annotations

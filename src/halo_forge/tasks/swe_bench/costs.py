@@ -1,6 +1,6 @@
 """Estimates the disk space and the CPU time of setting up instances, without cloning or downloading anything.
 
-The numbers are rounded measurements on x86-64; docs/internals/problem-sets.md compares them with real runs. They decide
+The numbers are rounded measurements on x86-64; benchmarks/RESULTS.md compares them with real runs. They decide
 only what a plan says, and whether the disk is large enough.
 """
 

@@ -6,6 +6,9 @@ remove their thinking, a new sequence starts at that point.
 
 Limits: a tokenizer without a template (Mistral's own) takes only text, and gets a sequence for each answer. A template
 may strip the indentation of an answer's first line.
+
+For an episode that is one sequence, tokens and loss masks equal those of TRL's ``SFTTrainer`` with
+``assistant_only_loss=True``, unless TRL replaces the model's template by one that writes earlier turns differently.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 It is a pure function of the model's sizes, the cards and main memory. Its estimates never stop a model that is on this
 machine: the trial and the restarts of `halo_forge.training.micro_batches` show what really fits.
+
+With FSDP2, only the frozen layers are sharded. Each card still holds the embeddings, the output layer and the adapter.
 """
 
 from __future__ import annotations

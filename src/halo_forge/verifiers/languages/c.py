@@ -5,6 +5,9 @@ The answer's macros are undefined before the tests, which use the library's ``as
 A fast compile with the GNU compiler and linker produces exactly the same bytes as a normal one. It is not tried where
 that is uncertain, and if it fails, a normal compile follows (see `CompiledVerifier`). Test frameworks have a rule of
 their own, in `halo_forge.verifiers.frameworks.cpp_headers`.
+
+A faster linker is not used even if one is installed, because it changes verdicts. With mold, programs with nested
+functions crash, the default linker's warnings are missing, and a read before the start of an array finds other data.
 """
 
 from __future__ import annotations

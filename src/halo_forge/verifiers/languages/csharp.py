@@ -1,6 +1,8 @@
 """Compiling C# and running it on Mono.
 
 Roslyn (csc) compiles it if it is installed. Otherwise Mono's mcs does, which lacks parts of C# 7.
+
+Limits: ``System.Net.Http`` is not referenced, so an answer that uses it does not compile.
 """
 
 import re

@@ -1,6 +1,8 @@
 """Opens the connections to a model's server, through a proxy if there is one, and says why that has failed.
 
 It uses aiohttp, whose parser is written in C. Long thinking makes streamed tokens a run's main cost on this machine.
+
+Limits: a reply with both ``Content-Length`` and ``Transfer-Encoding`` is invalid HTTP, and counts as a failure.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The `Ecosystem` for Rust: mounts the crates in ``CARGO_HOME``, and hides tokens and the project's own crates."""
+"""The `Ecosystem` for Rust: mounts the crates in ``CARGO_HOME``, and hides tokens and the project's own crates.
+
+Limits: only the strict sandbox can reuse compiled crates. The confined one compiles them for each answer.
+"""
 
 from __future__ import annotations
 
