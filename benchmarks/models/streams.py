@@ -1,4 +1,4 @@
-"""What one more streamed token costs a client: python -m benchmarks.models.streams [--other HALO_FORGE] [--at-once]
+"""What one more streamed token costs a client: python -m benchmarks.models.streams [--at-once]
 
 A server on loopback writes one token of thinking to each stream in turn, or with --at-once each whole stream. Every
 client runs with short and with long answers, and the difference in CPU time is divided by that in tokens.
@@ -78,9 +78,7 @@ async def measure(options: argparse.Namespace, folder: str) -> None:
 
     Path(folder, "p.jsonl").write_text(json.dumps({"prompt": "Write f(x) in Python.", "tests": "assert f(1) == 1"}))
     run = ["benchmark", "run", "-m", url, "-p", "p.jsonl", "-n", streams, "--concurrency", streams, "--fresh"]
-    clients = {
-        program: [program, *run] for program in (str(Path(sys.executable).with_name("halo-forge")), *options.other)
-    }
+    clients = {"halo-forge": [str(Path(sys.executable).with_name("halo-forge")), *run]}
     for name, code in PEERS.items():
         clients[name] = [sys.executable, "-c", f"import asyncio, json\nURL, STREAMS = {url!r}, {streams}{code}{MAIN}"]
 
@@ -98,7 +96,6 @@ async def measure(options: argparse.Namespace, folder: str) -> None:
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--other", action="append", default=[], help="the program of another version")
     parser.add_argument("--at-once", action="store_true")
     parser.add_argument("--streams", type=int, default=256)
     parser.add_argument("--tokens", type=int, default=500)

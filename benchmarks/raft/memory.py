@@ -1,6 +1,6 @@
 """The peak memory and the CPU time of whole training processes, including their imports and the merge.
 
-PYTHONPATH=tests python -m benchmarks.raft.memory mixed PYTHON  # against the halo-forge of PYTHON, and plain TRL
+PYTHONPATH=tests python -m benchmarks.raft.memory mixed  # against plain TRL
 PYTHONPATH=tests python -m benchmarks.raft.memory estimate HUB_ID TOKENS…  # against the plan's estimate
 """
 
@@ -29,7 +29,7 @@ def measure(command: list[str], base: Path, lengths: list[int], steps: int) -> t
     with tempfile.TemporaryDirectory() as folder:
         examples, job = Path(folder, "examples.jsonl"), Path(folder, "job.json")
         write_examples(examples, examples_of(lengths))
-        settings = {"epochs": steps, "steps": 0, "batch": len(lengths)}  # only keys that earlier releases know
+        settings = {"epochs": steps, "steps": 0, "batch": len(lengths)}
         job.write_text(
             json.dumps({"base": str(base), "examples": str(examples), "place": folder, "settings": settings})
         )
@@ -39,12 +39,8 @@ def measure(command: list[str], base: Path, lengths: list[int], steps: int) -> t
     return usage.ru_maxrss * 1024, usage.ru_utime + usage.ru_stime, losses
 
 
-def mixed(peer: str) -> None:
-    commands = {
-        "ours": [sys.executable, *TRAINER],
-        "peer": [peer, *TRAINER],
-        "TRL": [sys.executable, "-m", __spec__.name, "trl"],
-    }
+def mixed() -> None:
+    commands = {"ours": [sys.executable, *TRAINER], "TRL": [sys.executable, "-m", __spec__.name, "trl"]}
     with tempfile.TemporaryDirectory() as folder:
         base = thinker(Path(folder))
         for name, command in commands.items():
@@ -62,8 +58,8 @@ def estimate(hub_id: str, lengths: list[int]) -> None:
 
 def main(words: list[str]) -> None:
     match words:
-        case ["mixed", peer]:
-            mixed(peer)
+        case ["mixed"]:
+            mixed()
         case ["estimate", hub_id, *lengths]:
             estimate(hub_id, list(map(int, lengths)))
         case ["trl", file]:

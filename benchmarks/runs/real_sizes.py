@@ -1,6 +1,6 @@
-"""CPU time at the sizes that the guide recommends, against another installation of halo-forge.
+"""CPU time at the sizes that the guide recommends.
 
-    python -m benchmarks.runs.real_sizes FOLDER OTHER/src [WORK...]
+    python -m benchmarks.runs.real_sizes FOLDER [WORK...]
 
 It generates 4 GB of rows in the real sets' formats in FOLDER, once. The recipe needs the extra `train`.
 """
@@ -103,9 +103,9 @@ def instruct_row(number: int, sentences: int = 10) -> dict[str, str]:
     return {"id": f"r{number}", **texts, "unit_tests": json.dumps(tests)}
 
 
-def measure(source: str, *arguments: str, hub: bool = False) -> tuple[float, int]:
+def measure(*arguments: str, hub: bool = False) -> tuple[float, int]:
     """The CPU seconds of a Python command with its children, and the peak memory of the largest in MB."""
-    variables = {"PYTHONPATH": source, "XDG_CACHE_HOME": os.path.abspath("cache")}
+    variables = {"XDG_CACHE_HOME": os.path.abspath("cache")}
     variables |= {"HF_HUB_CACHE": os.path.abspath("hub"), "HF_HUB_OFFLINE": "1"} if hub else {}
     with open("log", "w") as log:
         process = subprocess.Popen([sys.executable, *arguments], env=os.environ | variables, stdout=log, stderr=log)
@@ -114,60 +114,48 @@ def measure(source: str, *arguments: str, hub: bool = False) -> tuple[float, int
     return round(usage.ru_utime + usage.ru_stime, 2), usage.ru_maxrss // 1024
 
 
-def trial(source: str) -> list[float]:
+def trial() -> list[float]:
     write_livecodebench()
     command = ["-c", UNTIL_FIRST_REQUEST, *RUN[2:], *PERIOD, "--shuffle", "0", "--limit", "20"]
-    return [measure(source, *command, hub=True)[0] for _ in range(2)]
+    return [measure(*command, hub=True)[0] for _ in range(2)]
 
 
-def resume(source: str) -> list[float]:
+def resume() -> list[float]:
     write_livecodebench()
-    return [measure(source, *RUN, *PERIOD, hub=True)[0] for _ in range(2)]
+    return [measure(*RUN, *PERIOD, hub=True)[0] for _ in range(2)]
 
 
-def recipe(source: str) -> list[float]:
+def recipe() -> list[float]:
     write("instruct.jsonl", map(instruct_row, range(20_000)))
-    return [measure(source, *RECIPE.split())[0] for _ in range(2)]
+    return [measure(*RECIPE.split())[0] for _ in range(2)]
 
 
-def rewards(source: str) -> list[float]:
+def rewards() -> list[float]:
     write("row.json", [contest_row("a", date.today(), packed_tests(5, are_calls=False), are_calls=False)])
-    measure(source, "-c", REWARDS)
+    measure("-c", REWARDS)
     return [round(float(Path("log").read_text().split()[-1]), 3)]
 
 
-def small(source: str) -> list[float]:
-    """HumanEval, and the run of ``make demo``: the best of five, and of three."""
-    demo = [*RUN, "-m", "smollm2-135m", "-p", "composed", "--limit", "8", "-n", "2", "--fresh"]
-    humaneval = min(measure(source, *RUN, "-p", "humaneval", "--fresh")[0] for _ in range(5))
-    return [humaneval, min(measure(source, *demo)[0] for _ in range(3))]
-
-
-def memory(source: str) -> list[float]:
+def memory() -> list[float]:
     """The MB for choosing among 100,000 short rows, and among a million."""
     peaks = []
     for count in (100_000, 1_000_000):
         row = instruct_row(0, sentences=3)
         write(f"{count}.jsonl", (row | {"id": f"r{number}"} for number in range(count)))
         code = f"from halo_forge.problems import load_problems; load_problems('{count}.jsonl', 15000, shuffle=0)"
-        peaks.append(float(measure(source, "-c", code)[1]))
+        peaks.append(float(measure("-c", code)[1]))
     return peaks
 
 
 def main() -> None:
-    folder, other, *chosen = sys.argv[1:]
-    sources = [os.path.abspath(other), str(Path(__file__).absolute().parents[2] / "src")]
+    folder, *chosen = sys.argv[1:]
     os.makedirs(folder, exist_ok=True)
     os.chdir(folder)
-    for work in (trial, resume, recipe, rewards, small, memory):
+    for work in (trial, resume, recipe, rewards, memory):
         if work.__name__ in chosen or not chosen:
-            figures = []
-            for source in sources:
-                for written in ("out", "cache/halo-forge/problems"):
-                    shutil.rmtree(written, ignore_errors=True)
-                figures.append(work(source))
-            ratios = (f"{now} / {then} = {now / then:.3f}" for then, now in zip(*figures, strict=True))
-            print(work.__name__, *ratios, sep="    ", flush=True)
+            for written in ("out", "cache/halo-forge/problems"):
+                shutil.rmtree(written, ignore_errors=True)
+            print(work.__name__, *work(), sep="    ", flush=True)
 
 
 if __name__ == "__main__":

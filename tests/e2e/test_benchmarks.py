@@ -14,13 +14,11 @@ from pathlib import Path
 import pytest
 from tools.manual import links
 
-from e2e.conftest import HALO_FORGE
-
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "benchmarks"
 SCRIPTS = {file.relative_to(FOLDER).as_posix(): file for file in sorted(FOLDER.glob("*/*.py"))}
 
-# The arguments for a tiny size. `inputs` writes the files, and a name in braces is a fixture or one of `PATHS`.
+# The arguments for a tiny size. `inputs` writes the files, and a name in braces is a fixture, or `here`.
 TINY = {
     "agents/agent_grpo.py": "--steps 1 --seeds 1",
     "agents/agent_programs.py": "overhead",
@@ -41,7 +39,6 @@ TINY = {
     "judging/load.py": "--samples 4 --limit 0.5 --busy 1",
     "judging/many_tests.py": "--tests 2 --answers 1 --rounds 1",
     "judging/overhead.py": "--times 2 --language python c",
-    "judging/releases.py": "{program} answers.jsonl problems.jsonl",
     "models/after_code.py": "{model_directory}/tokenizer.json problems.jsonl answers.jsonl",
     "models/checkpoints.py": "cache {small_directory}/config.json",
     "models/engines.py": "{small_directory} --engine transformers --dtype float32 --samples 1 --plain-samples 1 "
@@ -50,10 +47,7 @@ TINY = {
     "models/llama_cpp.py": "generate 1",
     "models/replicas.py": "2",
     "models/streams.py": "--streams 2 --tokens 2 --gap 0",
-    "models/wordings.py": "{small_file} choose --limit 1 --max-tokens 2",
     "raft/go_table.py": "run/baseline.json run",
-    "raft/interrupted.py": "first second --kills 1 -- --model {small_directory} --prompts composed:20 --cycles 1 "
-    "--references all --train-samples 1 --samples 1 --max-tokens 2",
     "raft/many_problems.py": "20",
     "raft/memory.py": "estimate {small_directory} 16",
     "raft/merging.py": "{small_directory}",
@@ -62,7 +56,7 @@ TINY = {
     "reports/html_report.py": "--samples 1 --repeat 1",
     "reports/view.py": "published --prompts problems.jsonl --only server --watch 1",
     "runs/loader_rows.py": "--rows 10",
-    "runs/real_sizes.py": "rows {source} rewards",
+    "runs/real_sizes.py": "rows rewards",
     "runs/scale.py": "--problems 10 --samples 10 --resumes 1",
     "runs/serial_share.py": "--megabytes 0.001",
 }
@@ -75,9 +69,8 @@ LACKING = {
     "runs/protocols.py": "EvalPlus or lm-evaluation-harness",
     "runs/whole_job.py": "llama-server, Inspect and lm-evaluation-harness",
 }
-PATHS = {"program": HALO_FORGE, "source": ROOT / "src"}
 PACKAGES = {"judging/cluster.py": "ray", "runs/protocols.py": "transformers"} | dict.fromkeys(
-    ("agents/agent_grpo.py", "raft/interrupted.py", "raft/many_problems.py", "raft/memory.py"), "trl"
+    ("agents/agent_grpo.py", "raft/many_problems.py", "raft/memory.py"), "trl"
 )
 # These exit with 1 if a speed is missed. Each has a text that it prints only after it has measured.
 WITH_GOALS = {
@@ -174,7 +167,7 @@ def case(name: str) -> object:
 @pytest.mark.nightly
 @pytest.mark.parametrize("name", [case(name) for name in sorted(TINY | LACKING)])
 def test_a_script_runs_at_a_tiny_size(name: str, inputs: Path, request: pytest.FixtureRequest) -> None:
-    paths = {**PATHS, "here": inputs}
+    paths = {"here": inputs}
     words = [
         re.sub(r"\{(\w+)\}", lambda found: str(paths.get(found[1]) or request.getfixturevalue(found[1])), word)
         for word in shlex.split(TINY.get(name, "--help"))

@@ -104,8 +104,8 @@ class ModelsOptions(Options):
 class BuildEngineOptions(Options):
     """Build the bundled llama.cpp for this CPU.
 
-    With AVX-512, GGUF models then run about twice as fast. This downloads 40 MB of source, and takes about a minute
-    with cmake and a C++ compiler. Later runs use the build by themselves.
+    With AVX-512, GGUF models then run faster. This downloads 40 MB of source, and takes about a minute with cmake and
+    a C++ compiler. Later runs use the build by themselves.
     """
 
 
