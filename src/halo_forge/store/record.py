@@ -156,14 +156,14 @@ class FewShotRecord(Section):
 
 @dataclass(frozen=True, kw_only=True)
 class SamplingRecord(Section):
-    """The settings of sampling and the seeds. A setting that was left to the model is ``None``.
+    """The settings of sampling, including `seed`, `top_p` and `stop`. One that was left to the model is ``None``.
 
     See `halo_forge.models.base.SamplingSettings`.
 
     Attributes:
         temperature, top_k, repetition_penalty, max_tokens, think_budget, stop_after_code, prompt_revision,
-            prompt_style, system_prompt, thinking, reasoning_effort, fim_template, few_shot, request_fields: as their
-            options.
+            prompt_style, system_prompt, thinking, reasoning_effort, fim_template, few_shot,
+            request_fields: the values of these options.
         from_model: the settings that the model's files supplied.
         think_room: what the default token limit adds to `max_tokens`.
     """
@@ -306,7 +306,7 @@ class RunRecord(Section):
     Attributes:
         max_tokens_given: whether you gave ``--max-tokens``.
         max_tokens_origin: ``default``, ``chosen``, or ``former_default`` in a resumed run.
-        verifier, samples, tries, feedback, prompts: as their options.
+        verifier, samples, tries, feedback, prompts: the values of these options.
         tools, packages: the versions of the toolchains, and of the packages of ``--python``.
         options: the arguments that repeat the run.
         date: when the latest sample was generated, in UTC.
