@@ -104,7 +104,7 @@ def load_result(path: PathLike) -> Result:
     return results[0]
 
 
-def load_results(*paths: PathLike) -> Results:
+def load_results(*paths: PathLike | Sequence[PathLike]) -> Results:
     """Read all results in some folders or files, the oldest first, as ``halo-forge benchmark report --list`` does.
 
     They need not be comparable. A run that is running or was stopped is among them, and has `Result.unfinished`.
@@ -114,13 +114,19 @@ def load_results(*paths: PathLike) -> Results:
     """
     from halo_forge.report.content.listing import Results  # imports the comparisons
 
-    if not paths or not all(isinstance(path, str | os.PathLike) for path in paths):
+    sources = _flattened(paths)
+    if not sources or not all(isinstance(path, str | os.PathLike) for path in sources):
         raise UserError('give folders or files of results, as in load_results("results/")')
-    loaded = find.load_results([os.path.expanduser(path) for path in paths], unfinished=True, imports=True)
+    loaded = find.load_results([os.path.expanduser(path) for path in sources], unfinished=True, imports=True)
     with _open_listener(()) as listener:
         for line in loaded.notes:
             listener(Note(say("note: ", line)))
     return Results.by_date(loaded.results)
+
+
+def _flattened(arguments: Sequence[object]) -> list[Any]:
+    """The arguments of a function that takes its items one by one, or in lists."""
+    return [item for one in arguments for item in (one if isinstance(one, list | tuple) else [one])]
 
 
 def compare(
@@ -150,9 +156,7 @@ def compare(
     """
     from halo_forge import comparison  # imports scipy, which a run's caller does not need
 
-    sources: list[Any] = []
-    for argument in results:
-        sources += map(expand_user_path, argument if isinstance(argument, list | tuple) else [argument])
+    sources: list[Any] = list(map(expand_user_path, _flattened(results)))
     for source in sources if baseline is None else [*sources, baseline]:
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"{type(source).__name__} is not a result; give what run or score returned, or its file")

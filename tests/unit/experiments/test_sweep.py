@@ -96,6 +96,7 @@ def test_a_model_whose_name_ends_in_a_setting_is_no_variant() -> None:
         Path(name).write_text(Path("m.jsonl").read_text())
         measured(f"scripted:{name}")
     assert [Path(result.path).stem for result in hf.load_results("results/ranking")].count("m") == 1
+    assert len(hf.load_results(["results/ranking"])) == 2
 
 
 def test_a_complete_run_gets_a_note_without_its_server_and_keeps_it() -> None:

@@ -307,6 +307,21 @@ def test_a_shard_that_has_lost_all_its_samples_has_changed() -> None:
     assert refusal(run, samples_file="s.jsonl", shard="1/2") == other_run("samples_file: sample 0 of 'a' has changed")
 
 
+def test_a_scored_file_and_a_model_refuse_each_others_output_with_the_cause() -> None:
+    name = run()[0].run_record.model.name
+    assert refusal(run, samples_file="s.jsonl") == other_run(f"it has the answers of the model {name}")
+
+    run(samples_file="s.jsonl", fresh=True)
+    assert refusal(run) == other_run("it has scored a file of samples")
+
+
+def test_a_result_in_place_of_samples_is_sent_to_update() -> None:
+    run()
+    message = refusal(run, samples_file="r.json", output="other.json")
+    assert message.startswith("r.json is a result; to judge its samples again, run ")
+    assert message.endswith(" benchmark update r.json")
+
+
 def test_corrected_problems_set_an_earlier_scored_run_aside_but_not_that_of_a_model() -> None:
     def store_with_misread_tests(**settings: Any) -> None:
         run(fresh=True, **settings)

@@ -57,6 +57,7 @@ def test_a_list_of_servers_is_an_input() -> None:
     [
         ({"smaples": 3}, "there is no setting 'smaples' (did you mean 'samples'?)"),
         ({"samples": "many"}, "--samples 'many': give a valid integer"),
+        ({"seed": [1, 2]}, "--seed [1, 2]: give one value; only a suite takes several, at its top or for a model"),
         ({"samples": 2.5}, "--samples 2.5: give a valid integer"),
         ({"samples": True}, "--samples True: give a number"),
         ({"temperature": float("nan")}, "--temperature nan is out of range"),

@@ -196,7 +196,7 @@ def test_a_dry_run_uses_an_unpacked_gguf_file(tmp_path: Path, monkeypatch: pytes
 def test_training_needs_a_problem_that_can_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:
     demo = load_problems("demo-train")
     faulty = replace(demo, problems=tuple(replace(problem, fault="no tests") for problem in demo.problems))
-    monkeypatch.setattr(execute, "load_problems", lambda *_, **__: faulty)
+    monkeypatch.setattr(execute, "select_problems", lambda *_, **__: faulty)
     assert "no training problem can be judged" in refusal(
         execute._choose_problems, RaftSpec(model="m", prompts="p"), ignore
     )

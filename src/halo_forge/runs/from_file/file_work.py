@@ -14,11 +14,13 @@ from pathlib import Path
 
 from halo_forge._util.readers.files import stem
 from halo_forge.answers.opened_thinking import Opening, with_marked_thinking
-from halo_forge.errors import SampleFileError, first_few, pluralise, quote
+from halo_forge.errors import SampleFileError, first_few, pluralise, quote, quote_path
+from halo_forge.host import own_command, shell_quote
 from halo_forge.problems.base import inferred_languages
 from halo_forge.problems.records.keys import Keys
 from halo_forge.problems.samples import RawSample, SampleOptions, count_samples, raw_samples, read_samples
 from halo_forge.problems.task_edits import EDITS_FILE, Action
+from halo_forge.results.result_file import starts_like_result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids
 from halo_forge.runs.from_file.sample_file import CountedSamples, changed_sample
 from halo_forge.runs.from_file.sample_origin import origin_of
@@ -56,6 +58,9 @@ class FromFile:
         """Count the samples, and validate every line while doing so."""
         self._spec, self._problems, self._selection, self._listener = spec, chosen.problems, chosen.selection, listener
         given_path = str(spec.samples_file)
+        if starts_like_result(Path(given_path)):
+            advice = f"to judge its samples again, run {own_command()} benchmark update {shell_quote(given_path)}"
+            raise SampleFileError(f"{quote_path(given_path)} is a result; {advice}")
         self._path = given_path.rstrip("/") or given_path  # a folder may be typed with a slash at its end
         self._name = Path(os.path.abspath(given_path)).name  # "." has a name too
         self.origin = origin_of(self._path)

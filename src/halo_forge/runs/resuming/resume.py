@@ -283,7 +283,7 @@ class Resumption:
     def _output_for_temperature(self, stored: RunRecord, requested: RunRecord) -> Path | None:
         """A name beside the stored run for a run with another temperature."""
         temperature = requested.sampling.temperature
-        if not self.spec.policy.is_own_command or temperature in (None, stored.sampling.temperature):
+        if not (self.spec.policy.is_own_command and stored.model) or temperature in (None, stored.sampling.temperature):
             return None
         return self.output.with_name(f"{self.output.name.removesuffix('.json')}-t{temperature:g}.json")
 

@@ -45,6 +45,11 @@ def reworded(stored: ProblemsRecord, requested: RunRecord) -> list[str]:
 
 def text_changes(stored: RunRecord, requested: RunRecord, refused: Container[str]) -> list[str]:
     """Why the stored texts do not answer what is requested. `refused` are the `reworded` problems that count."""
+    if stored.samples_file and requested.model:  # then every setting differs, and none is the cause
+        return ["it has scored a file of samples"]
+    if stored.model and requested.samples_file:
+        return [f"it has the answers of the model {stored.model.name}"]
+
     settings = _generation_differences(stored, requested)
     if own := [name for name in _changed(*_own_prompts(stored.problems, requested)) if name in refused]:
         return [_of_problems("prompt or sampling", own), *settings]

@@ -26,9 +26,8 @@ from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import load_selected
 from halo_forge.problems.records.gaps import reject_infilling_problems
 from halo_forge.problems.records.keys import Keys
-from halo_forge.problems.registry import load, load_rows
+from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
-from halo_forge.problems.task_edits import with_edits
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.resuming.earlier_settings import name_for_files
 from halo_forge.runs.session.dependencies import mark_unavailable
@@ -92,11 +91,10 @@ def select_problems(
 ) -> ProblemSet:
     """The problems of a set, a file or a list of rows that `settings` select. Every command selects them here."""
     only, keys = read_ids(settings.only), Keys.of(settings.key, shares_id=shares_id)
-    selection = Selection.of(settings.limit, settings.since, settings.until, settings.shuffle)
-    selection = replace(selection, keys=keys, is_preview=is_preview)
+    filters: dict[str, Any] = {name: getattr(settings, name) for name in ("limit", "since", "until", "shuffle")}
     if isinstance(source, str | Path):
-        return with_edits(load_selected(partial(load, str(source)), selection, only))
-    return load_selected(partial(load_rows, source), selection, only)
+        return load_problems(str(source), **filters, only=only, key=keys, is_preview=is_preview)
+    return load_selected(partial(load_rows, source), replace(Selection.of(**filters), keys=keys), only)
 
 
 def choose_problems(spec: RunSpec, *, is_preview: bool = False) -> ChosenProblems:
