@@ -188,7 +188,7 @@ def test_an_export_does_not_speak_of_the_process_of_a_problem_that_no_row_can_ho
 ) -> None:
     loaded = load_problems(str(Path(__file__).parents[3] / "examples/project/problems.jsonl"), 1)
     unusable = replace(loaded, problems=(replace(loaded.problems[0], in_process=in_process, fault="no tests"),))
-    monkeypatch.setattr(data, "load_problems", lambda *_, **__: unusable)
+    monkeypatch.setattr(data, "select_problems", lambda *_, **__: unusable)
     spec, events = ExportSpec(sources=["mine"], format="grpo", output=tmp_path / "x.jsonl"), list[object]()
     assert export_data(spec, events.append, threading.Event()).dropped == {"its tests cannot be used": 1}
     assert events == []
