@@ -19,7 +19,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol, runtime_checkable
 
-from halo_forge.advice import say
 from halo_forge.errors import EngineError, TemplateRefused, is_out_of_memory
 from halo_forge.models.base import Capabilities, ModelInfo, Placement, split_requests
 from halo_forge.models.decoding.token_sequence import TokenSequence, extend
@@ -254,7 +253,8 @@ class _GenerationLoop:
 def half_of(count: int, error: BaseException) -> int:
     """How many samples to generate at once after memory has run out with `count`. Raises `EngineError` for one."""
     if count == 1:
-        advice = say("give a smaller [[--max-tokens]] or a smaller model")
-        raise EngineError("there is not enough memory for a single sample; ", advice) from error
+        raise EngineError(
+            "there is not enough memory for a single sample; give a smaller [[--max-tokens]] or a smaller model"
+        ) from error
     _log.warning("memory ran out with %d samples at once; continuing with %d", count, count // 2)
     return count // 2

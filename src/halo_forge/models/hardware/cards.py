@@ -91,10 +91,9 @@ def check_launcher(gpus: GpuChoice, listener: Listener, *, trains: bool) -> None
 
     if tasks == "1" or gpus == 1:
         return
-    option = say("[[--gpus all]] (or [[--train-gpus N]])") if trains else say("[[--gpus all]]")
     message = say(
         f"{launcher} has started {tasks} tasks, but halo-forge starts its own processes; run it once with ",
-        option,
+        "[[--gpus all]] (or [[--train-gpus N]])" if trains else "[[--gpus all]]",
         ", or give [[--gpus 1]] if each task has a run of its own",
     )
     if trains and launcher == "torchrun":

@@ -175,7 +175,7 @@ def torch_on_cpu_warning(subject: str) -> str | None:
         return None
     torch = try_torch()
     remedy = torch_remedy(gpu, torch) or "see `halo-forge doctor`"
-    return _warning(gpu, subject, say(f"torch {torch.version} says: ", torch.reason, f"; to use the GPU: {remedy}"))
+    return _warning(gpu, subject, f"torch {torch.version} says: {torch.reason}; to use the GPU: {remedy}")
 
 
 def _warning(gpu: MachineGpu, subject: str, advice: str) -> str:

@@ -245,12 +245,10 @@ def _load(program: str, is_old_build: bool, plan: ServerPlan, cancel: threading.
         model.close()
         if "bind" not in reason:  # only a port that was taken is worth another attempt
             break
-    advice = (
-        say("check [[--engine-option args]]")
-        if plan.options.args
-        else say("to try another build, add [[--engine llamacpp]]")
+    raise ModelError(
+        f"{program} cannot load {plan.path} ({reason}); ",
+        "check [[--engine-option args]]" if plan.options.args else "to try another build, add [[--engine llamacpp]]",
     )
-    raise ModelError(f"{program} cannot load {plan.path} ({reason}); ", advice)
 
 
 def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[str]:

@@ -33,7 +33,6 @@ _SEPARATORS = (
 _PLACEHOLDER = re.compile(r"\{(prefix|suffix)\}")
 _TOKEN = re.compile(r"<[^<>\s]+>|\[[A-Z]+\]")  # <|fim_prefix|> or [PREFIX]
 CODESTRAL_START = "[SUFFIX]"
-_OPTION = say("[[--fim-template]]")
 
 
 @runtime_checkable
@@ -49,7 +48,7 @@ def parse_template(template: str) -> str:
     if template in TEMPLATES or "{prefix}" in template:
         return next((name for name, text in TEMPLATES.items() if text == template), template)
     advice = f"give one of {', '.join(TEMPLATES)}, or a text with {{prefix}} and {{suffix}}"
-    raise UserError(_OPTION, f" {quote(template)}{did_you_mean(template, list(TEMPLATES))}: {advice}")
+    raise UserError(f"[[--fim-template]] {quote(template)}{did_you_mean(template, list(TEMPLATES))}: {advice}")
 
 
 def render(template: str, prefix: str, suffix: str) -> str:
@@ -85,14 +84,15 @@ def choose(engine: object, model: str) -> str:
     """The name of the template whose tokens the model has. Raises `ModelError` unless exactly one is found."""
     known = known_tokens(engine, [token for name in TEMPLATES for token in tokens_of(name)])
     if known is None:
-        advice = say("give ", _OPTION, f" with one of {', '.join(TEMPLATES)}")
+        advice = say(f"give [[--fim-template]] with one of {', '.join(TEMPLATES)}")
         raise ModelError(f"the server or engine of {model} does not report its tokens; ", advice)
     matches = [name for name in TEMPLATES if all(token in known for token in tokens_of(name))]
     if not matches:
-        advice = say("choose a model for code completion, or give its own template with ", _OPTION)
+        advice = say("choose a model for code completion, or give its own template with [[--fim-template]]")
         raise ModelError(f"{model} has none of the known tokens for fill-in-the-middle; ", advice)
     if len(matches) > 1:
-        raise ModelError(f"the tokens of {model} fit {' and '.join(matches)}; see its model card, and give ", _OPTION)
+        advice = say("see its model card, and give [[--fim-template]]")
+        raise ModelError(f"the tokens of {model} fit {' and '.join(matches)}; ", advice)
     return matches[0]
 
 

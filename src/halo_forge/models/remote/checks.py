@@ -56,9 +56,8 @@ class AnswerChecks:
         """The error to raise if thinking was requested but no answer so far contains any; otherwise ``None``."""
         if self.obeys_thinking or not self._answers_without_thinking:
             return None
-        return self._ignored_option_error(
-            say("[[--thinking on]]") if self._settings.thinking else say("[[--reasoning-effort]]"), "does not think"
-        )
+        option = say("[[--thinking on]]" if self._settings.thinking else "[[--reasoning-effort]]")
+        return self._ignored_option_error(option, "does not think")
 
     def model_of(self, choice: Choice) -> str | None:
         """The name of the model that wrote an answer, as far as the server reveals it."""
@@ -152,12 +151,11 @@ class AnswerChecks:
     def _ignored_option_error(self, option: str, effect: str) -> ModelError:
         refusal = "" if self.switch_refusal is None else f" (it refused the field 'thinking': {self.switch_refusal})"
         may_need_effort = self._settings.thinking and self._settings.reasoning_effort is None
-        effort = say("give [[--reasoning-effort]], ") if may_need_effort else ""
         return ModelError(
             f"the server at {self._base} ignores ",
             option,
             f": {self._model.name} {effect}{refusal}; [[leave it out]], ",
-            effort,
+            "give [[--reasoning-effort]], " if may_need_effort else "",
             "or send the server's own switch with [[--request-field]]",
         )
 

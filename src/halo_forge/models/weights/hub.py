@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 import huggingface_hub as hf  # this is fast, because it imports its submodules at their first use
 
 from halo_forge._util.hub_errors import hub_errors, warn_about_partial_downloads
-from halo_forge.advice import say, say_all
 from halo_forge.errors import ModelError, stop_if_cancelled
 from halo_forge.models.base import dtype_of_tensors
 from halo_forge.models.remote.spelling import spelling_advice
@@ -119,8 +118,8 @@ def _translate_errors(hub_id: str) -> Iterator[None]:
         is_absent = isinstance(cause, RepositoryNotFoundError | LocalEntryNotFoundError)
         if not is_absent or isinstance(cause, GatedRepoError):
             raise
-        parts = (say(f"there is no model directory '{hub_id}', and ", error), spelling_advice(hub_id))
-        raise ModelError(say_all("; ", filter(None, parts))) from cause
+        hint = "" if (advice := spelling_advice(hub_id)) is None else f"; {advice}"
+        raise ModelError(f"there is no model directory '{hub_id}', and ", error, hint) from cause
 
 
 def fetch_description(hub_id: str, folder: Path) -> Path | None:
