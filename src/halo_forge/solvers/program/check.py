@@ -8,8 +8,7 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from halo_forge.advice import say
-from halo_forge.errors import ToolchainError, did_you_mean
+from halo_forge.errors import did_you_mean
 from halo_forge.models.messages import Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
@@ -83,18 +82,15 @@ def check_program(launcher: Launcher, workspaces: LocalWorkspaces, max_tokens: i
     program, missing = launcher.program, launcher.installation.missing
     if unknown := model.controller.unknown:
         names = json.dumps([*dict.fromkeys([*settings.ignore, *(field.name for field in unknown)])])
-        raise ToolchainError(
-            say(
-                program.option,
-                f" sends {', '.join(map(str, unknown))}, which the bridge can't pass on to the model; "
-                f"use another version of the program, or add ignore = {names} to its file if the model can do without",
-            )
+        raise program.error(
+            f" sends {', '.join(map(str, unknown))}, which the bridge can't pass on to the model; "
+            f"use another version of the program, or add ignore = {names} to its file if the model can do without"
         )
     if model.first is not None and (has_written or settings.shell_tool is None):
         return model.first
     if model.first is None and missing is not None and _is_not_found(missing, execution):
         raise not_installed(program, missing)
-    raise ToolchainError(say(program.option, f" does not work in the sandbox: {_failure(model, settings, execution)}"))
+    raise program.error(f" does not work in the sandbox: {_failure(model, settings, execution)}")
 
 
 def _is_not_found(name: str, execution: Execution) -> bool:

@@ -14,7 +14,7 @@ import msgspec
 
 from halo_forge._util.readers.files import read_toml
 from halo_forge.advice import say
-from halo_forge.errors import UserError, did_you_mean, quote, quote_path
+from halo_forge.errors import ToolchainError, UserError, did_you_mean, quote, quote_path
 from halo_forge.types.episode import TOOL_ARGUMENT
 
 _SHIPPED_DIRECTORY = Path(__file__).with_name("shipped")
@@ -74,6 +74,10 @@ class Program:
         if self.folder == _SHIPPED_DIRECTORY:  # the revision of the prompts stands for it, so that stored runs resume
             content.pop("reply_share", None)
         return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:16]
+
+    def error(self, fault: str) -> ToolchainError:
+        """The error for a program that can't be run. `fault` continues the sentence that its `option` starts."""
+        return ToolchainError(say(self.option, fault))
 
 
 def shipped_programs() -> list[str]:

@@ -82,10 +82,10 @@ def not_installed(program: Program, name: str) -> ToolchainError:
     if container_host() is not None:
         known = re.match(r"(npm|pipx) install (?:-g )?([^\s,]+)", program.settings.install or "")
         command = adding_to_image(f"{known[1]}:{known[2]}" if known else "npm:PACKAGE")
-        return ToolchainError(say(program.option, f": the container has no {name}; to add it, run: {command}"))
+        return program.error(f": the container has no {name}; to add it, run: {command}")
 
     how = "" if program.settings.install is None else f" ({program.settings.install})"
-    return ToolchainError(say(program.option, f": there is no {name} on PATH; install it{how}"))
+    return program.error(f": there is no {name} on PATH; install it{how}")
 
 
 def _first_program(program: Program) -> str | None:
@@ -146,7 +146,7 @@ def _interpreter(file: Path, program: Program) -> list[str]:
         shebang = [argument for argument in shebang[1:] if argument != "-S"]
     if not shebang or (runtime := shutil.which(shebang[0])) is None:
         missing = f"{quote_path(str(file))} is run by {shlex.join(shebang)}, which is not installed"
-        raise ToolchainError(say(program.option, f": {missing}; install it"))
+        raise program.error(f": {missing}; install it")
     return [os.path.abspath(runtime), *shebang[1:]]
 
 
@@ -163,21 +163,18 @@ def _mounts_for(file: Path) -> tuple[Path, ...]:
 def _readable_path(name: str, program: Program) -> Path:
     path = Path(os.path.abspath(program.folder / os.path.expanduser(name)))
     if not path.exists():
-        raise ToolchainError(say(program.option, f": it is to read {quote_path(str(path))}, which does not exist"))
+        raise program.error(f": it is to read {quote_path(str(path))}, which does not exist")
     if path.is_symlink():
-        raise ToolchainError(say(program.option, f": {quote_path(str(path))} is a link; name {path.resolve()} instead"))
+        raise program.error(f": {quote_path(str(path))} is a link; name {path.resolve()} instead")
     return path
 
 
 def _reject_exposed_secrets(mounted: Path, program: Program, secrets: Sequence[str]) -> None:
     for secret in (Path.home(), cache_root(), *map(Path, secrets)):
         if secret.resolve().is_relative_to(mounted.resolve()):
-            raise ToolchainError(
-                say(
-                    program.option,
-                    f": the sandbox would show {quote_path(str(mounted))}, and with it {quote_path(str(secret))}; "
-                    "keep the program in a directory of its own",
-                )
+            raise program.error(
+                f": the sandbox would show {quote_path(str(mounted))}, and with it {quote_path(str(secret))}; "
+                "keep the program in a directory of its own"
             )
 
 
