@@ -10,16 +10,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 
-from halo_forge.models.base import (
-    Engine,
-    GenerationRequest,
-    ModelInfo,
-    Sampler,
-    SamplingSettings,
-    omitted_settings,
-    runs_on_this_cpu,
-    sample_form,
-)
+from halo_forge.models.base import Engine, GenerationRequest, ModelInfo, Sampler, SamplingSettings, sample_form
 from halo_forge.models.messages import Reply, Request
 from halo_forge.models.registry import EngineRequest, open_engine
 from halo_forge.solvers.base import SolverSession
@@ -50,15 +41,10 @@ class SingleTurn:
     def __init__(self, engine: Engine, running: RunningAnswers | None = None) -> None:
         self.engine = engine
         self._running = running
-        self.on_processors = runs_on_this_cpu(engine)
 
     @property
     def info(self) -> ModelInfo:
         return self.engine.info
-
-    @property
-    def omitted_settings(self) -> tuple[str, ...]:
-        return omitted_settings(self.engine)
 
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
         problems: dict[str, Problem] = {}

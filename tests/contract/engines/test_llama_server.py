@@ -157,7 +157,7 @@ def test_it_is_run_as_for_a_gpu_and_ends_when_it_is_closed(
     wrap_the_real_one(tmp_path, monkeypatch)
     monkeypatch.setenv("LLAMA_ARG_CHAT_TEMPLATE_FILE", "/not/there")
     with closing(open_sampler(EngineRequest(find_model(str(small_file)), SETTINGS, 10))) as sampler:
-        assert (sampler.info.engine, sampler.info.deterministic, sampler.on_processors) == (
+        assert (sampler.info.engine, sampler.info.deterministic, sampler.engine.on_processors) == (
             "llama-server",
             False,
             False,

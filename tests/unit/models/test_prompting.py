@@ -60,13 +60,13 @@ def test_a_system_prompt_comes_first_even_an_empty_one(system: str) -> None:
 
 def test_a_completion_goes_on_with_code_character_for_character() -> None:
     assert completion_text(CODE, PLAIN) == CODE.prompt
-    assert sample_form(CODE, COMPLETION) is SampleForm.COMPLETION
-    assert sample_form(CODE, CHAT) is SampleForm.SOLUTION
+    assert sample_form(CODE, COMPLETION, PLAIN) is SampleForm.COMPLETION
+    assert sample_form(CODE, CHAT, PLAIN) is SampleForm.SOLUTION
 
 
 def test_a_completion_of_a_request_in_words_opens_a_fence() -> None:
     assert completion_text(TASK, PLAIN) == "Print 1.\n\n```cpp\n"
-    assert sample_form(TASK, COMPLETION) is SampleForm.SOLUTION
+    assert sample_form(TASK, COMPLETION, PLAIN) is SampleForm.SOLUTION
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,7 @@ def sampled(
     address = parse_address(server.url, {})
     requests = [GenerationRequest(problem, 0, 6) for problem in problems or PROBLEMS]
     with closing(SingleTurn(OpenAIEngine(address, settings, key=KEY, retry=HASTY, chosen=chosen))) as sampler:
-        return list(sampler.generate(requests, threading.Event())), omitted_settings(sampler)
+        return list(sampler.generate(requests, threading.Event())), omitted_settings(sampler.engine)
 
 
 def names() -> list[object]:
