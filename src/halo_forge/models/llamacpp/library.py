@@ -169,7 +169,6 @@ def _load_with_errors_shown(plan: ServerPlan) -> None:
 
 def build() -> Build:
     """The build of llama.cpp that is installed with halo-forge (the package xllamacpp)."""
-    require_parts("llamacpp")
     found, instructions = tuple(gpus()), "+".join(instructions_in_use())
     name = f"{version('xllamacpp')} with {instructions}" if instructions else version("xllamacpp")
     return Build("llamacpp", "xllamacpp", name, found, _load, is_pinned=True)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 import re
+from functools import cache
 
 from halo_forge.advice import offer, say
 from halo_forge.errors import ModelError
@@ -46,7 +47,7 @@ class AnswerChecks:
         self._settings = settings
         self._base = base
         self._known_as = known_as
-        self._logged: set[Anomaly] = set()
+        self._warn_once = cache(_log.warning)
         self._answers_without_thinking = 0
         if model.answered_as is not None and (error := self._other_model_error(model.answered_as)) is not None:
             raise error
@@ -104,7 +105,7 @@ class AnswerChecks:
         if self.context is not None and not self._model.kind.is_generic:  # a service may list less than it takes
             is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK_TOKENS
         if is_cut:
-            self._warn(Anomaly.PROMPT_CUT, "cuts prompts to fit its context; give it a longer one")
+            self._warn_once("the server at %s cuts prompts to fit its context; give it a longer one", self._base)
         return is_cut
 
     def _is_context_full(self, choice: Choice, max_tokens: int) -> bool:
@@ -158,11 +159,6 @@ class AnswerChecks:
             "give [[--reasoning-effort]], " if may_need_effort else "",
             "or send the server's own switch with [[--request-field]]",
         )
-
-    def _warn(self, anomaly: Anomaly, message: str) -> None:
-        if anomaly not in self._logged:
-            self._logged.add(anomaly)
-            _log.warning("the server at %s %s", self._base, message)
 
 
 def has_too_few_tokens(choice: Choice, prompt: str) -> bool:

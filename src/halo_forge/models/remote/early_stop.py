@@ -49,11 +49,10 @@ class EarlyStop:
         return choice if cut_text is None else replace(choice, text=cut_text, finish=FinishReason.CODE)
 
     def _cut(self, prompt: Prompt, text: str, has_reasoning: bool) -> str | None:
-        program_end = prompt.program_end_for(PromptStyle.CHAT)
-        if program_end is None:
+        if prompt.program_end is None:
             return None
         may_be_inside_thinking = not has_reasoning and self.opened.may_be_open and is_unmarked(text)
-        return None if may_be_inside_thinking else program_end.cut(text)
+        return None if may_be_inside_thinking else prompt.program_end.cut(text)
 
     def _learn_from_answer(self, prompt: Prompt, choice: Choice) -> None:
         has_tags = thinking.thinks(choice.text)

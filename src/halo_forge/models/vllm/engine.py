@@ -30,6 +30,7 @@ from typing import Any
 
 import torch
 
+from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.text import format_bytes
 from halo_forge.advice import say, say_all
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, pip_install, stop_if_cancelled
@@ -168,15 +169,14 @@ class VllmEngine:
         sampling = {"ignore_eos": True, "stop_token_ids": sorted(self.tokenizer.eos_token_ids)}  # only these end a text
         first_message = {"arguments": self._arguments, "sampling": sampling, "adapter": self._adapter}
         process = VllmProcess(first_message, _environment(self.device))
-        with contextlib.ExitStack() as on_failure:
-            on_failure.callback(process.close, timeout_s=0.0)
+        with on_failure(lambda: process.close(timeout_s=0.0)):
             while (message := process.receive(POLL_S)) is None:
                 stop_if_cancelled(cancel)
             if "failed" not in message:
-                on_failure.pop_all()
                 self.context = message["ready"]
                 self._weights_gb = message.get("weights_gb")
                 return process
+        process.close(timeout_s=0.0)
         retry_options = options_for_retry(message["failed"])
         if not retry_options or not self._fixed_options.isdisjoint(retry_options):
             raise EngineUnfit(self._load_error_message(message["failed"], retry_options))
