@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import logging
 import re
+from functools import cache
 
 from halo_forge.advice import offer, say
 from halo_forge.errors import ModelError
@@ -49,7 +50,7 @@ class AnswerChecks:
         self._settings = settings
         self._base = base
         self._known_as = known_as
-        self._logged: set[Anomaly] = set()
+        self._warn_once = cache(_log.warning)
         self._answers_without_thinking = 0
         if model.answered_as is not None and (error := self._other_model_error(model.answered_as)) is not None:
             raise error
@@ -59,9 +60,8 @@ class AnswerChecks:
         """The error to raise if thinking was requested but no answer so far contains any; otherwise ``None``."""
         if self.obeys_thinking or not self._answers_without_thinking:
             return None
-        return self._ignored_option_error(
-            say("[[--thinking on]]") if self._settings.thinking else say("[[--reasoning-effort]]"), "does not think"
-        )
+        option = say("[[--thinking on]]" if self._settings.thinking else "[[--reasoning-effort]]")
+        return self._ignored_option_error(option, "does not think")
 
     def model_of(self, choice: Choice) -> str | None:
         """The name of the model that wrote an answer, as far as the server reveals it."""
@@ -108,7 +108,7 @@ class AnswerChecks:
         if self.context is not None and not self._model.kind.is_generic:  # a service may list less than it takes
             is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK_TOKENS
         if is_cut:
-            self._warn(Anomaly.PROMPT_CUT, "cuts prompts to fit its context; give it a longer one")
+            self._warn_once("the server at %s cuts prompts to fit its context; give it a longer one", self._base)
         return is_cut
 
     def _is_context_full(self, choice: Choice, max_tokens: int) -> bool:
@@ -155,19 +155,13 @@ class AnswerChecks:
     def _ignored_option_error(self, option: str, effect: str) -> ModelError:
         refusal = "" if self.switch_refusal is None else f" (it refused the field 'thinking': {self.switch_refusal})"
         may_need_effort = self._settings.thinking and self._settings.reasoning_effort is None
-        effort = say("give [[--reasoning-effort]], ") if may_need_effort else ""
         return ModelError(
             f"the server at {self._base} ignores ",
             option,
             f": {self._model.name} {effect}{refusal}; [[leave it out]], ",
-            effort,
+            "give [[--reasoning-effort]], " if may_need_effort else "",
             "or send the server's own switch with [[--request-field]]",
         )
-
-    def _warn(self, anomaly: Anomaly, message: str) -> None:
-        if anomaly not in self._logged:
-            self._logged.add(anomaly)
-            _log.warning("the server at %s %s", self._base, message)
 
 
 def has_too_few_tokens(choice: Choice, prompt: str) -> bool:
