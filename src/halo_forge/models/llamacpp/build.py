@@ -134,7 +134,7 @@ class RunningModel(ABC):
         )
         if response.is_error:
             reason = str(response.json()["error"]["message"]).strip().splitlines()[-1]  # skips the template excerpt
-            raise TemplateRefused(f"the chat template refused {about}: {reason}")
+            raise TemplateRefused("the chat template refused ", about, f": {reason}")
         return str(response.json()["prompt"])
 
     def close(self) -> None:

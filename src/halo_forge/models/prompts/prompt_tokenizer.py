@@ -160,7 +160,7 @@ class PromptTokenizer:
                 defaults["chat_template"] = template.at_fixed_date().source
             return self._tokenizer.apply_chat_template(messages, **defaults | options)
         except Exception as error:  # a template is third-party code and may raise anything
-            raise TemplateRefused(f"the chat template refused {about}: {first_line(error)}; ", advice) from error
+            raise TemplateRefused("the chat template refused ", about, f": {first_line(error)}; ", advice) from error
 
     def encode(self, prompt: Prompt) -> list[int]:
         show_once("the first prompt", lambda: repr(self.render(prompt)))
