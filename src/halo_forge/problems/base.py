@@ -350,10 +350,9 @@ class _SetBuilder:
         if (is_repeated or problem.id in self.places) and form.repeats_ids:
             problem = replace(problem, id=f"{problem.id}@{record.number}")
         if (other := self.places.get(problem.id)) is not None:
-            advice = (
-                "make it unique" if form.is_exact else say("make it unique, or number the problems with [[--key id=]]")
-            )
-            raise self._source.invalid(say(f"the id {quote(problem.id)} is that of {other} too; ", advice), record)
+            what = f"the id {quote(problem.id)} is that of {other} too; make it unique"
+            other_remedy = "" if form.is_exact else say(", or number the problems with [[--key id=]]")
+            raise self._source.invalid(what + other_remedy, record)
         self.places[problem.id] = record.place
         self.problems[position] = self._spill.store(problem) if spills else problem
         self._bytes_read += max(0, size_of_tests(problem) - record.size)  # the tests may have been compressed

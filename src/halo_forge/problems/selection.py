@@ -154,9 +154,8 @@ class Selector:
         data = {} if record is None else record.data
         key = next((key for key in DATE_KEYS if data.get(key) is not None), None)
         if key is None:
-            raise self._source.invalid(
-                say(f"no date in {DATE_KEYS[0]!r}; leave [[--since]] and [[--until]] out"), record
-            )
+            what = say(f"no date in {DATE_KEYS[0]!r}; leave [[--since]] and [[--until]] out")
+            raise self._source.invalid(what, record)
         value = data[key]
         try:
             if isinstance(value, int | float):

@@ -53,8 +53,8 @@ def without_faults(
     """
     unplanned = (problem for problem in problems if not (problem.id in planned and is_vacuous(problem)))
     if faulty := [problem.id for problem in unplanned if problem.fault is not None]:
-        left_out = say(purpose, f" leaves out {pluralise(len(faulty), 'problem')} that can't be judged")
-        listener(Note(say("note: ", left_out, f", such as {quote(faulty[0])}")))
+        left_out = f"{pluralise(len(faulty), 'problem')} that can't be judged, such as {quote(faulty[0])}"
+        listener(Note(say("note: ", purpose, f" leaves out {left_out}")))
     return _without(problems, set(faulty))
 
 

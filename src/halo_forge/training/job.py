@@ -138,19 +138,15 @@ class TrainSettings:
         if user_chose_epochs or self.total_steps(examples) >= MIN_STEPS:
             return None
         batch = examples // 2  # two steps in a pass
-        return say(f"[[--batch-size {batch}]]") if batch else say(f"[[--epochs {MIN_STEPS}]]")
+        return say(f"[[--batch-size {batch}]]" if batch else f"[[--epochs {MIN_STEPS}]]")
 
     def length_note(self, examples: int) -> str | None:
         """A message for the user if the training is longer than `epochs`, or is too short to help."""
         steps, steps_per_pass = self.total_steps(examples), self.pass_steps(examples)
         if steps < MIN_STEPS:
-            enough_epochs = math.ceil(MIN_STEPS / steps_per_pass)
-            return as_warning(
-                say(
-                    f"[[--epochs {self.epochs:g}]] is {pluralise(steps, 'step')}, "
-                    f"and fewer than {MIN_STEPS} hardly change a model; [[--epochs {enough_epochs}]] would be enough"
-                )
-            )
+            too_few = f"{pluralise(steps, 'step')}, and fewer than {MIN_STEPS} hardly change a model"
+            enough = math.ceil(MIN_STEPS / steps_per_pass)
+            return as_warning(say(f"[[--epochs {self.epochs:g}]] is {too_few}; [[--epochs {enough}]] would be enough"))
         if self.exact_steps is None and steps >= self.epochs * steps_per_pass + 1:
             return say(
                 f"note: there are few examples, so they get {steps / steps_per_pass:.3g} epochs; [[--epochs]] sets that"
@@ -334,9 +330,8 @@ def memory_advice(job: Job, stage: str) -> str:
         options.append(say("[[--load-in-4bit]]"))
     if stage in (LOADING_STAGE, TRAINING_STAGE) and (cards := card_count()) > job.processes:
         options.append(say(f"[[--train-gpus {cards}]]"))
-    return (
-        say("give ", say_all(" or ", options), ", ") if options else ""
-    ) + "free some memory, or train a smaller model"
+    with_options = say("give ", say_all(" or ", options), ", ") if options else ""
+    return with_options + "free some memory, or train a smaller model"
 
 
 def why_none_fits(job: Job, shortest: int) -> str:

@@ -13,7 +13,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from halo_forge._util.counting import counted
-from halo_forge.advice import say
 from halo_forge.errors import ProblemFileError, pluralise
 from halo_forge.problems.checks.fingerprints import Fingerprint, is_commit, matches, normalised
 from halo_forge.types import Problem
@@ -46,10 +45,10 @@ def split(problems: Sequence[Problem], seed: int, *, dev: float = 0.1, test: flo
     parts = {part: tuple(p for p in problems if part_of[concept(p)] == part) for part in ("train", "dev", "test")}
     what = f"{pluralise(len(problems), 'problem')} of {pluralise(len(part_of), 'concept')} cannot be split"
     if test and not (parts["train"] and parts["test"]):
-        advice = say(
+        raise ProblemFileError(
+            f"{what} into some to train on and some to test with; "
             "give more problems, another [[--test-share]], or two sets with [[--train-prompts]] and [[--prompts]]"
         )
-        raise ProblemFileError(f"{what} into some to train on and some to test with; ", advice)
     if not parts["train"]:
         raise ProblemFileError(
             f"{what} so that any is left to train on; give more problems, or a lower [[--dev-share]]"

@@ -35,10 +35,8 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet:
     needed, wider = _needed_files(release, selection), _wider_release(name, selection)
     if not needed:
         days = _days_of(release.files)
-        advice = "" if wider is None else say("; ", wider)
-        raise source.invalid(
-            say(f"no problem is within these dates; the set goes from {min(days)} to {max(days)}", advice)
-        )
+        advice = "" if wider is None else "; " + wider
+        raise source.invalid(f"no problem is within these dates; the set goes from {min(days)} to {max(days)}" + advice)
 
     download = _download(release, needed, selection) if selection.is_preview else None
     records = _records(release, needed, source, selection) if download is None else _stand_ins(needed, selection)

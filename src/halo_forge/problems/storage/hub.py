@@ -197,7 +197,7 @@ def _query_hub(repository: str, revision: str | None, parts: Sequence[str], data
         with hub_errors(f"data set '{repository}'", ProblemFileError, "check the name"):
             info = HfApi().dataset_info(repository, revision=revision, timeout=_TIMEOUT_S)
     except ProblemFileError as error:
-        raise ProblemFileError(say("no such file, and ", error) if data_set is None else str(error)) from error
+        raise ProblemFileError("no such file, and " if data_set is None else "", error) from error
     files = [file.rfilename for file in info.siblings or ()]
     card = info.card_data.to_dict() if info.card_data is not None else {}
     configs = card.get("configs")

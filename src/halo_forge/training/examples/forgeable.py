@@ -27,9 +27,8 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
     if removed_count := len(problems) - len(kept):
         listener(Note(say(f"note: {removed_count} of {len(problems)} problems are not {used}: {why}; ", advice)))
     if in_process := sum(problem.shares_process or acts_on_process(problem) for problem in kept):
-        hint = say("[[--allow-in-process]] hides this warning")
         what = f"{in_process} of {pluralise(len(kept), 'problem is', 'problems are')}"
-        listener(Note.warning(say(f"{what} {used} although {why}; ", hint)))
+        listener(Note.warning(f"{what} {used} although {why}; [[--allow-in-process]] hides this warning"))
     return kept
 
 
@@ -37,9 +36,8 @@ def warn_of_passes_in_process(problems: Sequence[Problem], listener: Listener) -
     """Warn of the problems for which the judge chooses one process. A benchmark's pass rests on that process alone."""
     others = (problem for problem in problems if not acts_on_process(problem))  # `without_forgeable` warns of those
     if count := sum(problem.in_process is None and runs_in_process(problem) for problem in others):
-        why = "need the answer's process, where a pass can be forged"
-        hint = say("[[--allow-in-process]] hides this")
-        listener(Note.warning(say(f"the tests of {count} of {pluralise(len(problems), 'problem')} {why}; ", hint)))
+        what = f"the tests of {count} of {pluralise(len(problems), 'problem')} need the answer's process"
+        listener(Note.warning(f"{what}, where a pass can be forged; [[--allow-in-process]] hides this"))
 
 
 def _is_needlessly_in_process(problem: Problem) -> bool:

@@ -76,14 +76,13 @@ def _rows_of_results(
         warn_of_passes_in_process(problems, listener)
     if untested := sum(problem.test_style is TestStyle.COMPILE and problem.fault is None for problem in problems):
         what = f"{untested} of {pluralise(len(problems), 'problem has', 'problems have')} no tests"
-        listener(Note.warning(say(what, ", so any answer that compiles passes")))
+        listener(Note.warning(f"{what}, so any answer that compiles passes"))
     for result in (source.result for source in sources):
         has_repairs = any(later.passed for later in result.later_tries.values())
         if result.feedback is Feedback.FULL and has_repairs and spec.format != "pairs":
-            what = say(
-                f"{quote_path(result.path)} was made with [[--feedback full]], so its repairs may copy the hidden tests"
-            )
-            listener(Note.warning(say(what, ", which a model would learn; run it again with [[--feedback errors]]")))
+            what = say(f"{quote_path(result.path)} was made with [[--feedback full]]")
+            why = "its repairs may copy the hidden tests, which a model would learn"
+            listener(Note.warning(say(what, f", so {why}; run it again with [[--feedback errors]]")))
     with open_index(folder / "samples.sqlite", spec, dropped) as index:
         for source in sources:
             index.add(source, allowed_hashes, cancel)
@@ -92,13 +91,11 @@ def _rows_of_results(
             index.select(problem)
         if index.without_finish_reason:
             what = "the results do not say whether the answer was cut off; they count as complete"
-            listener(Note(say(f"note: for {pluralise(index.without_finish_reason, 'sample')}, ", what)))
+            listener(Note(f"note: for {pluralise(index.without_finish_reason, 'sample')}, {what}"))
         if index.without_requests:
             what = f"the requests of {pluralise(index.without_requests, 'episode')} of an agent program were not stored"
-            why = say(
-                "the conversation may be incomplete, and differ from what the model saw; run it again with [[--fresh]]"
-            )
-            listener(Note.warning(say(what, ", so ", why)))
+            why = "the conversation may be incomplete, and differ from what the model saw"
+            listener(Note.warning(f"{what}, so {why}; run it again with [[--fresh]]"))
         for problem in problems:
             answers = index.selected(problem)
             if spec.format == "sft":

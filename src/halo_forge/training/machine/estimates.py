@@ -132,12 +132,8 @@ def first_estimate(work: Work, shape: ModelDescription, machine: Machine) -> Not
 
 
 def _use_of_gpus(plan: MachinePlan, machine: Machine) -> str:
-    training = say(f"training on {plan.ranks} of {len(machine.cards)}, with [[--batch-size {plan.batch}]]")
-    return (
-        training
-        if plan.layout is None
-        else say(training, f"; sampling in {plan.layout.options['dtype']}, {plan.layout}")
-    )
+    sampling = "" if plan.layout is None else f"; sampling in {plan.layout.options['dtype']}, {plan.layout}"
+    return say(f"training on {plan.ranks} of {len(machine.cards)}, with [[--batch-size {plan.batch}]]{sampling}")
 
 
 def _idle_cards(work: Work, plan: MachinePlan, machine: Machine) -> Iterator[str]:

@@ -153,7 +153,6 @@ def _remedies(memory: TrainingMemory, machine: Machine, ranks: int, length: int)
         longest = _memory_on(count, memory.shape, machine, settings, length).longest_example()
         return [say("with ", option, f", about {longest:,} tokens fit")] if longest > memory.longest_example() else []
 
-    alone = effect(say(f"[[--train-gpus {cards}]]"), cards, memory.settings) + effect(
-        say("[[--load-in-4bit]]"), ranks, in_4_bits
-    )
-    return alone or effect(say(f"[[--train-gpus {cards}]] [[--load-in-4bit]]"), cards, in_4_bits)
+    more_cards, quantised = say(f"[[--train-gpus {cards}]]"), say("[[--load-in-4bit]]")
+    alone = effect(more_cards, cards, memory.settings) + effect(quantised, ranks, in_4_bits)
+    return alone or effect(say(more_cards, " ", quantised), cards, in_4_bits)

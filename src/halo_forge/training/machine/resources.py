@@ -7,7 +7,6 @@ from pathlib import Path
 
 from halo_forge._util.caching.cache import free_bytes
 from halo_forge._util.text import format_bytes
-from halo_forge.advice import say
 from halo_forge.errors import UserError, pluralise
 from halo_forge.models.weights.directories import resolve
 from halo_forge.settings.enums import KeepMerged
@@ -45,12 +44,12 @@ class DiskNeeds:
         free, needed = free_bytes(root), self.total(self.keep)
         if free >= needed or not self.trainings:
             return
-        advice = say("make room, or choose another [[--output]]")
-        if free >= self.total(KeepMerged.CHOSEN):  # never for a single training, such as that of SFT
-            advice = say("add [[--keep-merged chosen]], ", advice)
+        fits_with_chosen = free >= self.total(KeepMerged.CHOSEN)  # never for a single training, such as that of SFT
         models = pluralise(self.trainings, "trained model")
         raise UserError(
-            f"{root} has room for {format_bytes(free)}, and {models} will need {format_bytes(needed)}; ", advice
+            f"{root} has room for {format_bytes(free)}, and {models} will need {format_bytes(needed)}; ",
+            "add [[--keep-merged chosen]], " if fits_with_chosen else "",
+            "make room, or choose another [[--output]]",
         )
 
 

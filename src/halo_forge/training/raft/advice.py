@@ -52,22 +52,19 @@ def why_nothing_was_kept(
     for options, rules in looser_rules.items():
         if kept_count := len(select_with(rules).kept):
             remedy = plan.training.remedy(kept_count)
-            all_options = options if remedy is None else say(options, " ", remedy)
             if not (cause and remedy):  # a smaller batch is no remedy for cut answers
-                return say(
-                    message, f"; {'or ' if cause else ''}resume the run (without [[--fresh]]) with ", all_options
-                )
+                all_options = options if remedy is None else say(options, " ", remedy)
+                resume = say("resume the run (without [[--fresh]]) with ", all_options)
+                return say(message, "; or " if cause else "; ", resume)
 
     if cause:
         return message
     if any(candidate.verdict.passed and _reached_limit(candidate.sample) for candidate in candidates):
         return say(message, "; ", higher_limit_advice(plan))
     if Dropped.NOT_GOOD_ENOUGH in dropped:
-        teacher = say("a [[--teacher]]") if plan.teacher is None else say("another [[--teacher]]")
+        teacher = say("a [[--teacher]]" if plan.teacher is None else "another [[--teacher]]")
         sampling = plan.drawn if plan.teacher is None else plan.teacher.settings
-        temperature = (
-            say("[[--train-temperature]]") if plan.teacher is None else say("[[--teacher-option temperature]]")
-        )
+        temperature = say("[[--train-temperature]]" if plan.teacher is None else "[[--teacher-option temperature]]")
         own_temperatures = {problem.sampling.temperature for problem in problems}  # they override the option
         is_greedy = sampling.temperature == 0 and None in own_temperatures
         more_answers = say("a ", temperature, " above 0") if is_greedy else say("more [[--train-samples]]")
@@ -84,10 +81,12 @@ def mostly_cut(candidates: Sequence[TrainingCandidate]) -> str | None:
 
 
 def higher_limit_advice(plan: Plan) -> str:
-    tokens = say("[[--max-tokens]]") if plan.teacher is None else say("[[--teacher-option max-tokens]]")
-    limit = say("[[--max-steps]] or ", tokens) if plan.settings.is_agent else tokens
-    advice = say("start over ([[--fresh]]) with a higher ", limit, " (or max_tokens, if a problem has its own)")
-    return say("if the model's context has room, ", advice)
+    return say(
+        "if the model's context has room, start over ([[--fresh]]) with a higher ",
+        "[[--max-steps]] or " if plan.settings.is_agent else "",
+        "[[--max-tokens]]" if plan.teacher is None else "[[--teacher-option max-tokens]]",
+        " (or max_tokens, if a problem has its own)",
+    )
 
 
 def _reached_limit(sample: Sample) -> bool:

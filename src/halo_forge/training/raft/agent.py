@@ -73,11 +73,9 @@ def student_sampling(plan: Plan) -> SamplingSettings:
 def _advice_without_tools(plan: Plan) -> str:
     if plan.settings.agent_program is not None:
         return say("give an [[--agent-program]] that calls no tools")
-    return (
-        say("give an [[--agent-config]] for the format text")
-        if plan.settings.agent_config
-        else say("add [[--agent-format text]]")
-    )
+    if plan.settings.agent_config:
+        return say("give an [[--agent-config]] for the format text")
+    return say("add [[--agent-format text]]")
 
 
 def check_engines(plan: Plan) -> None:
@@ -99,8 +97,8 @@ def check_engines(plan: Plan) -> None:
         why = "the model is trained with its own template"
         raise UserError(f"[[--engine-option chat_template]]: {why}; save it {OWN_TEMPLATE}")
     if teachers_engine in EXTRAS:  # the engines that load Hugging Face checkpoints
-        advice = say("give a GGUF file or a server, or ", alternative)
-        raise ModelError(f"[[--teacher]]: engine {teachers_engine} has no tool calls; ", advice)
+        why = f"engine {teachers_engine} has no tool calls"
+        raise ModelError(f"[[--teacher]]: {why}; give a GGUF file or a server, or ", alternative)
 
 
 def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:

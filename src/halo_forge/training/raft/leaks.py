@@ -21,20 +21,13 @@ from halo_forge.types.project import Project
 def reject_leaked_answers(split: Split, also_tested: Iterable[Sequence[Problem]] = ()) -> None:
     """Raise `ProblemFileError` if the workspace of a training problem shows the answer to a dev or test problem."""
     train = [problem for problem in split.train if problem.is_tree]
-    for held_out, advice in (
-        (
-            chain(split.test, *also_tested),
-            say("train on another repository ([[--train-prompts]]), or on older commits"),
-        ),
-        (split.dev, say("give [[--dev-share 0]]")),
-    ):
+    for_test = say("train on another repository ([[--train-prompts]]), or on older commits")
+    for_dev = say("give [[--dev-share 0]]")
+    for held_out, advice in ((chain(split.test, *also_tested), for_test), (split.dev, for_dev)):
         for seen, unseen in product(train, held_out):
             if unseen.is_tree and _shows_answer(seen, unseen):
-                raise ProblemFileError(
-                    f"the workspace of {quote(seen.id)} to train on can show the answer to {quote(unseen.id)}, "
-                    "which is held out; ",
-                    advice,
-                )
+                leak = f"the workspace of {quote(seen.id)} to train on can show the answer to {quote(unseen.id)}"
+                raise ProblemFileError(f"{leak}, which is held out; ", advice)
 
 
 def _shows_answer(train: Problem, test: Problem) -> bool:

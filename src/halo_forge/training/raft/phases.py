@@ -253,9 +253,7 @@ def _with_earlier_limits(job: Job) -> Job:
 def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
     if status != -signal.SIGKILL:
         advice = shared_memory_advice() if status == -signal.SIGBUS else None  # the signal for a full /dev/shm
-        return f"the process that trains ended ({status}) while {stage}; see {log}" + (
-            say("; ", advice) if advice else ""
-        )
+        return f"the process that trains ended ({status}) while {stage}; see {log}" + ("; " + advice if advice else "")
     advice = memory_advice(job, stage)
     return say(f"the process that trains was killed while {stage}, as the system does when memory runs out; ", advice)
 

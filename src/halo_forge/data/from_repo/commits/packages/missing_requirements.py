@@ -84,9 +84,7 @@ def package_note(left_out: LeftOut, counts: Counter[str], *, installs: bool) -> 
         counts[left_out.package] += 1
         versions = left_out.detail.partition("\n")[0]
         advice = "" if installs else say("; [[--install]] gives such commits their own packages")
-        return (
-            say(f"note: the tests of {left_out.id} fail; {versions}", advice) if counts[left_out.package] == 1 else None
-        )
+        return f"note: the tests of {left_out.id} fail; {versions}" + advice if counts[left_out.package] == 1 else None
 
     names = missing_names(left_out.detail) if left_out.reason is Reason.TESTS_DO_NOT_RUN else set()
     counts.update(names)
@@ -122,11 +120,9 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
     output, root = f"{result.output()}\n{result.first.report}"[:_MAX_OUTPUT_CHARS], factory.request.root
     missing_modules = sorted(missing_names(output))
     if _CONNECTION_ERROR.search(output):
-        yield (
-            say(
-                "the tests need a database or another server, and the sandbox can reach none, not even on this "
-                "machine; start PostgreSQL or Redis in it with [[--database]], or choose other tests with [[--tests]]"
-            )
+        yield say(
+            "the tests need a database or another server, and the sandbox can reach none, not even on this "
+            "machine; start PostgreSQL or Redis in it with [[--database]], or choose other tests with [[--tests]]"
         )
     for path, why in files.omitted.items():
         if re.search(rf"(?<![\w-]){re.escape(Path(path).name)}(?![\w-])", output):

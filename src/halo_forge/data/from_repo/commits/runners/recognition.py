@@ -7,7 +7,6 @@ import re
 import shutil
 from dataclasses import dataclass, field
 
-from halo_forge.advice import say
 from halo_forge.data.from_repo.commits.runners import builds
 from halo_forge.data.from_repo.commits.runners.known import NODE_TEST, PYTEST, RUNNERS, Runner
 from halo_forge.data.from_repo.commits.runners.python_runner import python_runner
@@ -91,10 +90,10 @@ def _installed_runner(request: SetRequest, tree: Tree, runner: Runner) -> Runner
         raise UserError("the container has neither Maven nor your Maven packages; run this natively on Linux")
     needs_packages = runner.language is Language.JAVASCRIPT and runner.name != NODE_TEST
     if needs_packages and not any(ECOSYSTEMS["node"].locate(request.installed_in("node"), tree)):
-        advice = (
-            "install its packages, for example with npm ci" if container_host() is None else say("add [[--install]]")
+        raise UserError(
+            f"{request.typed} has no node_modules; ",
+            "install its packages, for example with npm ci" if container_host() is None else "add [[--install]]",
         )
-        raise UserError(f"{request.typed} has no node_modules; ", advice)
     return runner
 
 
@@ -112,7 +111,6 @@ def _reject_runner_in_parent(request: SetRequest) -> None:
     with_runner = (path for path in directories if any((path / program).exists() for program in programs))
     install_root = next(with_runner, request.root)
     if install_root != request.root and request.python is None:
-        advice = say(
-            f"name that directory, and add [[--tests {quote_path(str(request.root.relative_to(install_root)))}]]"
-        )
-        raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(install_root))}; ", advice)
+        what = f"the test runner of {request.typed} is installed in {quote_path(str(install_root))}"
+        package = quote_path(str(request.root.relative_to(install_root)))
+        raise UserError(f"{what}; name that directory, and add [[--tests {package}]]")
