@@ -27,7 +27,7 @@ from halo_forge.training.raft.agent import as_gguf, check_engines, solver_of, wi
 from halo_forge.training.raft.gguf_export import Exporter
 from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.plan import RunPaths
-from halo_forge.training.raft.resume import stored_defaults
+from halo_forge.training.raft.plan_record import read_plan
 from halo_forge.training.raft.summary import format_counts, strict_counts
 from halo_forge.training.spec import FullSpec
 from halo_forge.training.split import Split, overlap, split
@@ -64,7 +64,7 @@ def test_problems_that_need_an_agent_get_one_unless_their_run_was_started_withou
     assert not with_default_agent(spec(), Split(tuple(asked("q")), (), ()), None).is_agent
 
     paths.plan.write_text(json.dumps(PLAN.identity()))
-    assert not with_default_agent(spec(), parts, stored_defaults(paths)).is_agent
+    assert not with_default_agent(spec(), parts, read_plan(paths)).is_agent
 
 
 @pytest.mark.parametrize(

@@ -40,14 +40,8 @@ from halo_forge.training.raft.outputs import raft_outputs
 from halo_forge.training.raft.phase_specs import PhaseSpec
 from halo_forge.training.raft.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.raft.plan import ONE_TRY, RULES_REVISION, CyclePaths, Plan, RunPaths, Sampling
-from halo_forge.training.raft.resume import (
-    StoredDefaults,
-    check_resumable,
-    claim,
-    close_session,
-    session_seconds,
-    stored_defaults,
-)
+from halo_forge.training.raft.plan_record import read_plan
+from halo_forge.training.raft.resume import check_resumable, claim, close_session, session_seconds
 from halo_forge.training.raft.rounds import Rounds
 from halo_forge.training.raft.summary import _compare, _teacher_record, strict_counts
 from halo_forge.training.teacher import Teacher
@@ -762,13 +756,15 @@ def test_a_moved_run_records_where_its_base_is_now(tmp_path: Path, monkeypatch: 
 
 
 def test_a_run_of_version_1_0_has_the_first_prompts(tmp_path: Path) -> None:
-    assert stored_defaults(RunPaths(tmp_path)) is None
+    assert read_plan(RunPaths(tmp_path)) is None
     place = begun(tmp_path, done=1)
     stored = PLAN.identity()
     stored["settings"].pop("prompt_revision", None)
     place.plan.write_text(json.dumps(stored))
-    train, held_out = frozenset(PLAN.train), frozenset((*PLAN.dev, *PLAN.test))
-    assert stored_defaults(place) == StoredDefaults(PLAN.revision, 1, False, None, train, held_out=held_out)
+    record = read_plan(place)
+    assert record is not None
+    assert (record.revision, record.splits, record.derived) == (PLAN.revision, (PLAN.train, PLAN.dev, PLAN.test), {})
+    assert (record.settings.prompt_revision, record.settings.agent, record.settings.max_tokens) == (1, None, None)
     first, second = (replace(PLAN, settings=RunSettings(prompt_revision=number)) for number in (1, 2))
     with pytest.raises(StoreError, match="prompt_revision: 1 there, 2 now"):
         check_resumable(place, second, knows_base=True)

@@ -35,7 +35,7 @@ from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.training.examples.conversations import shows_tools
 from halo_forge.training.raft.gguf_export import Exporter
 from halo_forge.training.raft.plan import Plan
-from halo_forge.training.raft.resume import StoredDefaults
+from halo_forge.training.raft.plan_record import PlanRecord
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.types.events import ignore
@@ -43,11 +43,11 @@ from halo_forge.types.events import ignore
 _GGUF_FILE_TYPE = "f16"
 
 
-def with_default_agent[Spec: RaftSettings](spec: Spec, split: Split, stored: StoredDefaults | None) -> Spec:
+def with_default_agent[Spec: RaftSettings](spec: Spec, split: Split, stored: PlanRecord | None) -> Spec:
     """Turn on ``--agent`` if the problems need an agent, unless a stored run without an agent is being resumed."""
     if spec.agent is not None or not any(problem.needs_agent for problem in (*split.train, *split.dev, *split.test)):
         return spec
-    return spec.as_agent() if stored is None or stored.is_agent else spec
+    return spec.as_agent() if stored is None or stored.settings.agent else spec
 
 
 def solver_of(plan: Plan) -> Solver:

@@ -92,8 +92,9 @@ from halo_forge.training.raft.plan import (
     Sampling,
     TestSet,
 )
+from halo_forge.training.raft.plan_record import PlanRecord, read_plan
 from halo_forge.training.raft.preview import Setup, dry_run_preview, preflight
-from halo_forge.training.raft.resume import StoredDefaults, check_resumable, claim, close_session, stored_defaults
+from halo_forge.training.raft.resume import check_resumable, claim, close_session
 from halo_forge.training.raft.work import gpu_engine
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.spec import FullSpec, RaftSpec
@@ -276,13 +277,13 @@ def _fit_to_run(
     spec: _Spec, problems: _Problems, learned: list[Fingerprint], paths: RunPaths, listener: Listener
 ) -> tuple[_Spec, _Problems]:
     """The settings and the held-out problems, under the rules with which the directory's run was started."""
-    stored = None if spec.fresh else stored_defaults(paths)
+    stored = None if spec.fresh else read_plan(paths)
     if stored is not None:
-        problems = replace(problems, revision=stored.rules_revision)
+        problems = replace(problems, revision=stored.revision)
         if "dev_share" in stored.derived and spec.cycles > 1:
             what = "the run was started with one cycle and no dev problems, so its last cycle is tested"
             listener(Note.warning(f"{what}; to have the best one chosen, start over with [[--fresh]]"))
-    in_use = frozenset() if stored is None else stored.train
+    in_use = frozenset(() if stored is None else stored.train)
     train = without_own_tests(problems.train_prompts or str(spec.prompts), problems.parts.train, listener, keep=in_use)
     problems = _hold_out(spec, replace(problems, parts=replace(problems.parts, train=train)), learned, listener)
 
@@ -312,7 +313,7 @@ def _hold_out(spec: _Spec, problems: _Problems, learned: list[Fingerprint], list
     return replace(problems, parts=parts, others=others)
 
 
-def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | None, listener: Listener) -> _Spec:
+def _with_defaults(spec: _Spec, problems: _Problems, stored: PlanRecord | None, listener: Listener) -> _Spec:
     """Fill in the agent, the demo's sizes, the token limit and the prompt revision, unless the user chose them."""
     spec = with_default_agent(spec, problems.parts, stored)
     for name, other in problems.others.items():
@@ -326,12 +327,12 @@ def _with_defaults(spec: _Spec, problems: _Problems, stored: StoredDefaults | No
         of_set = defaults.DEMO if is_split_as_usual else {}
     update = {name: value for name, value in of_set.items() if name not in spec.model_fields_set}
 
-    if spec.max_tokens is None and stored is not None and stored.max_tokens is not None:
-        update["max_tokens"] = stored.max_tokens
-        listener(Note(f"note: the stored run keeps [[--max-tokens {stored.max_tokens}]]"))
+    if spec.max_tokens is None and stored is not None and stored.settings.max_tokens is not None:
+        update["max_tokens"] = stored.settings.max_tokens
+        listener(Note(f"note: the stored run keeps [[--max-tokens {stored.settings.max_tokens}]]"))
     if spec.prompt_revision is None:
         newest = spec.newest_prompt_revision
-        update["prompt_revision"] = revision = newest if stored is None else stored.prompt_revision
+        update["prompt_revision"] = revision = newest if stored is None else stored.settings.prompt_revision
         if revision != newest:
             listener(kept_revision_note(revision, newest))
     return spec.model_copy(update=update)
@@ -406,7 +407,7 @@ def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool = Fals
     test_share = spec.test_share if isinstance(spec, FullSpec) and train_prompts is None else 0.0
     parts = split(sets[-1].problems, spec.seed, dev=spec.dev_share, test=test_share)
     test = parts.test if train_prompts is None else sets[0].problems
-    planned = frozenset() if stored is None else stored.held_out
+    planned = frozenset(() if stored is None else (*stored.dev, *stored.test))
     dev = without_faults(parts.dev, "the dev set", listener, planned=planned)
     parts = Split(parts.train, dev, without_faults(test, "the test set", listener, planned=planned))
     if test and not parts.test:
@@ -427,10 +428,10 @@ def _choose_problems(spec: _Spec, listener: Listener, *, is_preview: bool = Fals
     return _Problems(tuple(sets), parts, train_prompts, derived=derived)
 
 
-def _stored_run(spec: _Spec) -> StoredDefaults | None:
+def _stored_run(spec: _Spec) -> PlanRecord | None:
     with suppress(ModelError):  # that is reported after any mistake in the problems
         name = find_model(str(spec.model)).name if spec.output is None else ""
-        return None if spec.fresh else stored_defaults(RunPaths(_output(spec, name)))
+        return None if spec.fresh else read_plan(RunPaths(_output(spec, name)))
     return None
 
 

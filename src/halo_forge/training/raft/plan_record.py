@@ -20,6 +20,7 @@ from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.store.identity import stored_record
 from halo_forge.store.sections import Section
+from halo_forge.training.raft.defaults import Default, Defaults
 from halo_forge.training.raft.plan import Procedure, RunPaths
 from halo_forge.training.teacher import without_teachers_secrets
 from halo_forge.types import JSONObject
@@ -65,6 +66,11 @@ class PlanRecord(Section):
     @property
     def splits(self) -> tuple[tuple[str, ...], ...]:
         return self.train, self.dev, self.test
+
+    @property
+    def derived(self) -> Defaults:
+        """The defaults that the run derived when it started. A resumed run keeps them."""
+        return {name: Default(*pair) for name, pair in self.defaults.items()}
 
     def outcome_settings(self, *, without: Container[str] = ()) -> JSONObject:
         """The settings that affect the outcome, by their names in messages.

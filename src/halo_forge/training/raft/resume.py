@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 
@@ -24,7 +24,6 @@ from halo_forge.store.ownership import Output, set_aside, set_aside_from
 from halo_forge.store.reopening import stored_samples
 from halo_forge.training.done_marker import NAME as DONE_MARKER
 from halo_forge.training.done_marker import is_complete, lock_directory
-from halo_forge.training.raft.defaults import Default, Defaults
 from halo_forge.training.raft.merged import has_merged_weights
 from halo_forge.training.raft.outputs import phase_outputs, raft_outputs, training_outputs
 from halo_forge.training.raft.phases import is_complete as is_phase_complete
@@ -33,34 +32,6 @@ from halo_forge.training.raft.plan_record import PlanRecord, read_plan
 from halo_forge.types import JSONObject
 
 _CHANGEABLE_FIELDS = frozenset({"training", "rules", "control", "cycles"})  # until the final test
-
-
-@dataclass(frozen=True, slots=True)
-class StoredDefaults:
-    """The settings of a stored run whose defaults have changed between releases. A resumed run keeps them."""
-
-    rules_revision: int
-    prompt_revision: int
-    is_agent: bool
-    max_tokens: int | None
-    train: frozenset[str]  # the ids of the problems to train on
-    derived: Defaults = field(default_factory=dict)
-    held_out: frozenset[str] = frozenset()  # the ids of the dev and test problems
-
-
-def stored_defaults(paths: RunPaths) -> StoredDefaults | None:
-    """Those of the directory's run; ``None`` if it has no run."""
-    if (stored := read_plan(paths)) is None:
-        return None
-    return StoredDefaults(
-        rules_revision=stored.revision,
-        prompt_revision=stored.settings.prompt_revision,
-        is_agent=bool(stored.settings.agent),
-        max_tokens=stored.settings.max_tokens,
-        train=frozenset(stored.train),
-        derived={name: Default(*pair) for name, pair in stored.defaults.items()},
-        held_out=frozenset((*stored.dev, *stored.test)),
-    )
 
 
 def claim(paths: RunPaths, plan: Plan, earlier_work: Sequence[Output] = (), started_at: float | None = None) -> int:
