@@ -10,17 +10,16 @@ import ast
 import re
 import textwrap
 import threading
-import warnings
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from halo_forge._util import python_syntax
 from halo_forge.answers.extract import extract_program
 from halo_forge.errors import stop_if_cancelled
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.prompts.prompting import truncate_at_stop
 from halo_forge.problems import ProblemSet
+from halo_forge.problems.records.code_prompts import parse_python
 from halo_forge.runs.session.judging import open_judging
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.solvers.prompts import stop_sequences
@@ -56,14 +55,12 @@ def _body(problem: Problem, code: str) -> str | None:
 
 def _python_body(problem: Problem, code: str) -> str | None:
     """The body without its docstring. The imports and helpers above the function move into it."""
-    try:
-        with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-            statements = python_syntax.parse(code).body
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
+    if (tree := parse_python(code)) is None:
         return None
-    for position, node in enumerate(statements):
+
+    for position, node in enumerate(tree.body):
         if isinstance(node, ast.FunctionDef) and node.name == problem.entry_point:
-            above = [text for text in map(ast.unparse, statements[:position]) if text not in problem.prompt]
+            above = [text for text in map(ast.unparse, tree.body[:position]) if text not in problem.prompt]
             body = node.body if ast.get_docstring(node) is None else node.body[1:]
             return textwrap.indent("\n".join([*above, *map(ast.unparse, body)]), "    ") + "\n"
     return None

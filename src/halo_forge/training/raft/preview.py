@@ -214,9 +214,8 @@ def _unfinished_trainings(setup: Setup) -> Iterator[PlannedTraining]:
         if cycle not in finished:
             yield planned_training(plan, setup.parts.train, f"cycle {number}", number, after)
     if plan.control is not None and paths.sham not in finished:
-        yield planned_training(
-            plan, setup.parts.train, "sham", plan.cycles, f"{FINAL}: {tests[-1].title}" if tests else FINAL
-        )
+        after = f"{FINAL}: {tests[-1].title}" if tests else FINAL
+        yield planned_training(plan, setup.parts.train, "sham", plan.cycles, after)
 
 
 def _fitting(title: str, problems: Sequence[Problem], context: int | None) -> Sequence[Problem]:
@@ -240,12 +239,10 @@ def _precision(plan: Plan, paths: RunPaths, test: Sequence[Problem]) -> tuple[Pr
         return ()
     groups = len({problem.group or problem.id for problem in test})
     concepts = min(groups, len(set(plan.concepts)))
-    are_greedy = all(
-        is_greedy(problem.sampling.temperature, plan.settings.sampling_settings().top_k) for problem in test
-    )
-    samples = (1 if are_greedy or why_not_greedy(plan, paths) is None else plan.tested.samples) * (
-        len(test) // concepts
-    )
+    top_k = plan.settings.sampling_settings().top_k
+    are_greedy = all(is_greedy(problem.sampling.temperature, top_k) for problem in test)
+    per_problem = 1 if are_greedy or why_not_greedy(plan, paths) is None else plan.tested.samples
+    samples = per_problem * (len(test) // concepts)
     return (Precision(plan.prompts, len(test), half_width(concepts), smallest_difference(concepts, samples)),)
 
 
