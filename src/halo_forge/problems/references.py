@@ -37,13 +37,14 @@ def new_test_sources(problem: Problem) -> dict[str, str]:
     if not isinstance(project := problem.work, Project) or project.commit is None:
         return {}
     inline = ((path, project.text(path) or "", text) for path, text in project.reference.items())  # as in Rust
-    sources: dict[str, str] = {}
-    for _, old, new in (*inline, *_changed_tests(project)):
-        (before, _), (after, _) = split_tests(old), split_tests(new)
-        sources |= {
-            name: source.strip("\n") for name, source in after.items() if source.strip() != before.get(name, "").strip()
-        }
-    return sources
+    files = (edited_tests(old, new) for _, old, new in (*inline, *_changed_tests(project)))
+    return {name: source.strip("\n") for tests in files for name, source in tests.items()}
+
+
+def edited_tests(old: str, new: str) -> dict[str, str]:
+    """The source of each test that the `new` text of a file adds or changes, by its name or title."""
+    (before, _), (after, _) = split_tests(old), split_tests(new)
+    return {name: source for name, source in after.items() if source.strip() != before.get(name, "").strip()}
 
 
 def _changed_tests(project: Project) -> Iterator[tuple[str, str, str]]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path, PurePosixPath
 
 from halo_forge.data.from_repo.history import History
-from halo_forge.data.from_repo.secrets import dummies_note, find_secrets, with_dummies
+from halo_forge.data.from_repo.secrets import find_secrets, with_dummies
 from halo_forge.errors import UserError, convert_errors, first_few, quote_path
 from halo_forge.problems.projects.tree import LEFT_OUT, parent_directories, read_files
 from halo_forge.sandbox.environment import MEBIBYTE
@@ -75,6 +75,10 @@ def _without_secrets(tree: Tree, secrets: set[bytes], left_out: list[str]) -> tu
     files = {path: with_dummies(content, secrets) for path, content in tree.files.items() if path not in left_out}
     changed = [path for path, content in files.items() if content != tree.files[path]]
     return Tree(files, tree.executable.difference(left_out)), changed
+
+
+def dummies_note(paths: Collection[str]) -> str:
+    return f"keys and passwords are replaced by dummies in {_listed(sorted(paths))}"
 
 
 def _listed(paths: list[str]) -> str:

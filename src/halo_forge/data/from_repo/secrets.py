@@ -14,13 +14,11 @@ from itertools import chain, repeat
 from typing import TYPE_CHECKING
 
 from halo_forge._util.secrets import CREDENTIAL_NAME
-from halo_forge.errors import first_few, quote_path
 
 if TYPE_CHECKING:
     from kingfisher_sdk import Scanner
 
 _MIN_CHARS = 8
-_MAX_PATHS_IN_NOTE = 3
 _ASSIGNMENT = re.compile(  # API_KEY = "…", "api_key": "…", os.getenv("API_KEY", "…"), api_key: …
     rf"""(?:(?i:{CREDENTIAL_NAME})|_KEY|_TOKEN|\btoken)["'\]]*(?: *: *[\w&]+)? *[=:,][=>]? *"""
     r"""(?P<quote>["']?)(?:Bearer )?(?P<value>[^\s"'\\{}<>]{12,})(?P=quote)""".encode()
@@ -44,11 +42,6 @@ def with_dummies(content: bytes, secrets: Collection[bytes]) -> bytes:
     for secret in sorted(secrets, key=lambda secret: (-len(secret), secret)):  # one may contain another
         content = content.replace(secret, _dummy(secret))
     return content
-
-
-def dummies_note(paths: Collection[str]) -> str:
-    listed = first_few([quote_path(path) for path in sorted(paths)], _MAX_PATHS_IN_NOTE)
-    return f"keys and passwords are replaced by dummies in {listed}"
 
 
 def _known_forms(path: str, content: bytes) -> Iterator[bytes]:

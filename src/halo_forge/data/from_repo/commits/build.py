@@ -27,10 +27,10 @@ from halo_forge.data.from_repo.commits.rechecking import installed_versions, rec
 from halo_forge.data.from_repo.commits.runner_choice import RunnerChooser
 from halo_forge.data.from_repo.commits.runners.recognition import RecognisedRunners, not_run_note, recognise
 from halo_forge.data.from_repo.commits.trees import TreeReader
+from halo_forge.data.from_repo.files import dummies_note
 from halo_forge.data.from_repo.folder import LastCheck, Manifest, SetFolder
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.data.from_repo.screening import LeftOut, Reason
-from halo_forge.data.from_repo.secrets import dummies_note
 from halo_forge.errors import UserError, pluralise, stop_if_cancelled
 from halo_forge.host import container_host
 from halo_forge.judge.opening import open_judge

@@ -12,6 +12,7 @@ from pathlib import PurePosixPath
 from halo_forge._util.scripts import shell_script
 from halo_forge._util.text import without_spaces
 from halo_forge.data.from_repo.commits.change import Edit
+from halo_forge.problems.references import edited_tests
 from halo_forge.tasks.project.command import WITH_REPORT
 from halo_forge.tasks.project.own_tests import split_tests
 from halo_forge.types.languages import Language
@@ -110,11 +111,7 @@ def _go_packages(paths: Sequence[str]) -> str:
 
 def changed_tests(edits: Sequence[Edit]) -> list[str]:
     """The names or titles of the tests that these edits add or change."""
-    changed = []
-    for edit in edits:
-        old, new = split_tests(edit.before)[0], split_tests(edit.after)[0]
-        changed += [name for name, source in new.items() if source.strip() != old.get(name, "").strip()]
-    return changed
+    return [name for edit in edits for name in edited_tests(edit.before, edit.after)]
 
 
 def _changes_only_tests(edit: Edit) -> bool:
