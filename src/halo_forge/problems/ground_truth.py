@@ -19,7 +19,7 @@ from halo_forge._util import python_syntax
 from halo_forge._util.readers.files import Record, Source
 from halo_forge.errors import ProblemFileError, convert_errors
 from halo_forge.problems import jsonl
-from halo_forge.problems.records.unpack import Unreadable, decode_value
+from halo_forge.problems.records.unpack import decoded_if_possible
 from halo_forge.types import Checker, JSONObject, Language, Limits, Problem, SampleForm, TestStyle
 from halo_forge.types.calls import StatedError
 from halo_forge.types.languages import NAMES
@@ -39,23 +39,19 @@ class NotExpressible(ValueError):
 
 def exported_fields(value: Any) -> JSONObject | None:
     """The keys in a ground truth that `ground_truth_of` wrote; ``None`` for any other value."""
-    with suppress(Unreadable):
-        keys = decode_value(value)
-        if isinstance(keys, dict) and keys.get("format") == _FORMAT_MARKER["format"]:
-            return keys
-    return None
+    keys = decoded_if_possible(value)
+    return keys if isinstance(keys, dict) and keys.get("format") == _FORMAT_MARKER["format"] else None
 
 
 def problem_of_keys(keys: JSONObject, record: Record, source: Source) -> Problem:
     """The problem that `exported_fields` describe, together with an id and a prompt."""
     problem = jsonl.to_problem(Record(record.number, keys, record.unit), source)
-    if readings := keys.get("other_readings"):
-        with convert_errors(msgspec.ValidationError, to=source.error, prefix=source.at(record)):
+    with convert_errors(msgspec.ValidationError, to=source.error, prefix=source.at(record)):
+        if readings := keys.get("other_readings"):
             problem = replace(problem, other_readings=msgspec.convert(readings, tuple[OtherReading, ...]))
-    if stated := keys.get("stated_error"):
-        with convert_errors(msgspec.ValidationError, to=source.error, prefix=source.at(record)):
+        if stated := keys.get("stated_error"):
             comparison = replace(problem.comparison, stated_error=msgspec.convert(stated, StatedError))
-        problem = replace(problem, comparison=comparison)
+            problem = replace(problem, comparison=comparison)
     return replace(
         problem,
         any_language=keys.get("any_language") is True,

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -33,7 +32,7 @@ from halo_forge.problems.records.fields import is_prose
 from halo_forge.problems.records.gaps import prefix_as_prompt
 from halo_forge.problems.records.keys import FUNCTION_KEYS, Keys
 from halo_forge.problems.records.reading import Reading
-from halo_forge.problems.records.unpack import Unreadable, decode_value, is_source, to_plain
+from halo_forge.problems.records.unpack import decoded_if_possible, is_source, to_plain
 from halo_forge.problems.sets import bigcodebench, evalplus, humaneval, livecodebench, mbpp, mbxp, multipl_e, swe_bench
 from halo_forge.problems.storage.recent_rows import RecentRows
 from halo_forge.types import JSONObject, Limits, Problem, TestStyle
@@ -313,8 +312,7 @@ def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JS
 def reference_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> str | None:
     """The ``solution`` among the same arguments as those of `row_of`, which leaves it out."""
     if isinstance(ground_truth, str) and '"solution"' in ground_truth:  # most have none, and may be megabytes
-        with suppress(Unreadable):
-            ground_truth = decode_value(ground_truth)
+        ground_truth = decoded_if_possible(ground_truth)
 
     values = (part.get("solution") for part in (ground_truth, extra_info) if isinstance(part, Mapping))
     return next((value for value in values if isinstance(value, str)), None)

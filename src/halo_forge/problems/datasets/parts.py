@@ -6,12 +6,11 @@ import itertools
 import math
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Any
 
 from halo_forge.problems.datasets.shapes import Shape, first_value, value_at
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
-from halo_forge.problems.records.unpack import Unreadable, decode_value
+from halo_forge.problems.records.unpack import decoded_if_possible
 from halo_forge.types import JSONObject, Outcome, Submission
 from halo_forge.types.languages import NAMES, Language
 
@@ -48,8 +47,7 @@ def whole_prompt(row: JSONObject, shape: Shape) -> JSONObject:
     """The keys ``prompt`` and ``system_prompt``, if the row has a prompt that is ready to be sent."""
     prompt = first_value(row, shape.prompt)
     if isinstance(prompt, str) and re.match(r"\s*\[\s*\{", prompt):  # messages in a CSV file
-        with suppress(Unreadable):
-            prompt = decode_value(prompt)
+        prompt = decoded_if_possible(prompt)
     if isinstance(prompt, str):
         return {"prompt": prompt.removeprefix("user: ")}
     messages = [message for message in prompt if isinstance(message, dict)] if isinstance(prompt, list) else []
@@ -112,8 +110,7 @@ def submissions(row: JSONObject, shape: Shape) -> tuple[Submission, ...]:
 
 def _programs(value: Any) -> Iterator[tuple[Language, str]]:
     """Yield the language and code of each program in a value, except for languages that cannot be judged."""
-    with suppress(Unreadable):
-        value = decode_value(value)
+    value = decoded_if_possible(value)
     if isinstance(value, dict):  # CodeContests has a list of language numbers and a list of programs
         numbers, codes = value.get("language"), value.get("solution")
         if not (isinstance(numbers, list) and isinstance(codes, list)):

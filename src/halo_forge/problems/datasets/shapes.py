@@ -8,11 +8,10 @@ rows have been converted for a trainer. A set that differs has an entry in `SHAP
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from halo_forge.problems.records.unpack import Unreadable, decode_value
+from halo_forge.problems.records.unpack import decoded_if_possible
 from halo_forge.types import JSONObject
 
 Paths = tuple[str, ...]
@@ -180,8 +179,7 @@ def value_at(row: JSONObject, path: str) -> Any:
     if (value := row.get(key)) is None:
         return None
     for step in steps:
-        with suppress(Unreadable):
-            value = decode_value(value)
+        value = decoded_if_possible(value)
         if isinstance(value, list) and step.isdecimal():
             value = value[int(step)] if int(step) < len(value) else None
         else:

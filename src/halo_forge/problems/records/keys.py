@@ -9,12 +9,11 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
 from halo_forge.errors import UserError, did_you_mean, first_few
-from halo_forge.problems.records.unpack import Unreadable, decode_value
+from halo_forge.problems.records.unpack import decoded_if_possible
 from halo_forge.types import JSONObject
 
 SAMPLE_FIELDS = ("answer", "completion", "problem_id")
@@ -93,7 +92,7 @@ class Keys:
         if isinstance(name := values.get("entry_point"), str) and not name.startswith("Solution()."):
             found = _SIGNATURE.search(name.strip())
             mapped["entry_point"] = name if found is None else found[1] or found[2]
-        if isinstance(cases := _decoded(mapped.get("cases")), list):
+        if isinstance(cases := decoded_if_possible(mapped.get("cases")), list):
             mapped["cases"] = [_case(case, of_cases) for case in cases] if of_cases else cases
         return mapped
 
@@ -157,7 +156,7 @@ def _value(name: str, source: str, row: Any) -> Any:
 def _filled(line: str, row: Any) -> Iterator[str]:
     """A line of a text with its paths replaced. If they have a ``*``, it is repeated for each item."""
     parts = _PLACEHOLDER.split(line)  # text and paths in turn
-    lists = (_decoded(_at(row, path.partition(".*")[0])) for path in parts[1::2] if ".*" in path)
+    lists = (decoded_if_possible(_at(row, path.partition(".*")[0])) for path in parts[1::2] if ".*" in path)
     for index in range(max((len(items) for items in lists if isinstance(items, list)), default=1)):
         values = [_as_text(_at(row, path.replace(".*", f".{index}", 1))) for path in parts[1::2]]
         yield "".join(text + value for text, value in zip(parts[::2], [*values, ""], strict=True))
@@ -165,7 +164,7 @@ def _filled(line: str, row: Any) -> Iterator[str]:
 
 def _at(value: Any, path: str) -> Any:
     """The value at a path of keys, indices and ``*`` (each item of a list); ``None`` if there is none."""
-    value = _decoded(value)
+    value = decoded_if_possible(value)  # a cell of a table may hold JSON
     if isinstance(value, dict) and path in value:  # a key may have a dot
         return value[path]
     step, dot, rest = path.partition(".")
@@ -176,12 +175,6 @@ def _at(value: Any, path: str) -> Any:
     if isinstance(value, dict) and step not in value:  # a file's name, as in meta.json.title
         step = next((key for key in value if isinstance(key, str) and path.startswith(f"{key}.")), step)
     return _at(value[step], path[len(step) + 1 :]) if isinstance(value, dict) and step in value else None
-
-
-def _decoded(value: Any) -> Any:
-    with suppress(Unreadable):
-        return decode_value(value)  # a cell of a table may hold JSON
-    return value
 
 
 def _as_text(value: Any) -> str:

@@ -65,6 +65,13 @@ def decode_value(value: Any) -> Any:
     return value
 
 
+def decoded_if_possible(value: Any) -> Any:
+    """Like `decode_value`, but a text that cannot be decoded passes unchanged too."""
+    with suppress(Unreadable):
+        return decode_value(value)
+    return value
+
+
 def parse_literal(text: str) -> Any:
     """The value of JSON or of a Python literal. Integers may have any length."""
     try:
