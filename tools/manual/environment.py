@@ -5,46 +5,43 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
+from itertools import groupby
 from pathlib import Path
 
-from halo_forge.cli.variables import OF_THE_SYSTEM, SECTIONS, SETTINGS
+from halo_forge.cli.variables import OF_SERVICES, OF_THE_SYSTEM, SECTIONS, SETTINGS
 
-FOR_COMMANDS = {
-    "HALO_FORGE_RESULT": "The file to which a [custom command](tests.md#a-command-of-your-own) may write details.",
-    "REPORT": "The path to which a project's `test` command writes its [report](projects.md#reports).",
-    "PYTHON": "A Python interpreter; with `--python`, the interpreter of that environment.",
-    "PREBUILT": "The directory with the output of a project's [`setup` command](dependencies.md).",
-}
-FOR_PROGRAMS = dict.fromkeys(
-    ("HALO_FORGE_TASK", "HALO_FORGE_CONTEXT", "HALO_FORGE_MAX_TOKENS", "HALO_FORGE_PROGRAM_DIR"),
-    "See [a program's file](agent-programs.md#a-programs-file).",
-)
-INTERNAL = frozenset({"HALO_FORGE_HOST", "HALO_FORGE_JOB", "SWE_DOWNLOADS", "REPEAT_REPORTS", "UNITTEST_REPORT"})
-"""Variables that halo-forge sets for its own child processes. Users have no use for them."""
+SET_BY_US = frozenset({
+    *("HALO_FORGE_RESULT", "REPORT", "PYTHON", "PREBUILT"),  # for a problem's commands
+    *("HALO_FORGE_TASK", "HALO_FORGE_CONTEXT", "HALO_FORGE_MAX_TOKENS", "HALO_FORGE_PROGRAM_DIR"),  # for agent programs
+    *("HALO_FORGE_HOST", "HALO_FORGE_JOB", "SWE_DOWNLOADS", "REPEAT_REPORTS", "UNITTEST_REPORT"),  # for our own code
+})  # fmt: skip
+"""Variables that halo-forge sets for its child processes. Those that users need are on the page of their topic."""
 
-_SET_BY_US = {
-    "Variables that halo-forge sets for a problem's commands": FOR_COMMANDS,
-    "Variables that halo-forge sets for an agent program": FOR_PROGRAMS,
-}
+_INTRODUCTION = """\
+# Environment variables
+
+[Services](services.md), [trackers](report.md#experiment-trackers) and [Ray](cluster.md) read further variables.\
+"""
+_NOT_SHOWN = (OF_SERVICES, OF_THE_SYSTEM)  # the first have their own page, and other programs document the second
 _ENVIRONMENT = re.compile(r"(os\.)?environ|environment")
 _OUR_NAME = re.compile(r"HALO_FORGE_[A-Z_]+")
 
 
 def page() -> str:
     """The whole page, as Markdown."""
-    lines = ["# Environment variables", "", "[Trackers](trackers.md) and [Ray](cluster.md) read further variables."]
+    lines = [_INTRODUCTION]
     for heading, read in SECTIONS.items():
+        if read in _NOT_SHOWN:
+            continue
         lines += ["", f"## {heading}", "", "| variable | meaning | in the [container](container.md) |", "|---|---|---|"]
-        lines += [f"| `{name}` | {one.meaning} | {one.entry.value} |" for name, one in read.items()]
-    for heading, variables in _SET_BY_US.items():
-        lines += ["", f"## {heading}", "", "| variable | meaning |", "|---|---|"]
-        lines += [f"| `{name}` | {meaning} |" for name, meaning in variables.items()]
+        for one, names in groupby(read, read.__getitem__):
+            lines.append(f"| {', '.join(f'`{name}`' for name in names)} | {one.meaning} | {one.entry.value} |")
     return "\n".join(lines) + "\n"
 
 
 def mistakes(source: Path) -> Iterator[str]:
     """A line for each variable that is read below `source` but not described, or described but no longer read."""
-    described = INTERNAL.union(*SECTIONS.values(), *_SET_BY_US.values())
+    described = SET_BY_US.union(*SECTIONS.values())
     unread = {*SETTINGS, *OF_THE_SYSTEM}
     for file in sorted(file for file in source.rglob("*.py") if not file.match("cli/variables.py")):
         names = variables_read(file.read_text(encoding="utf-8"))

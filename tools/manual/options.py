@@ -10,12 +10,13 @@ from typing import Any
 import typer
 
 from halo_forge.cli.app import app
+from halo_forge.errors import pluralise
 
 _INTRODUCTION = """\
 # Options
 
-This page lists what `halo-forge COMMAND --help` prints. An option that several commands share is described once.
-[commands.md](commands.md) explains the exit statuses and the rules that hold for all commands.
+An option that several commands share is described once, under the first command that has it.
+`halo-forge COMMAND --help` lists all options of one command.
 """
 _DEFAULT = re.compile(r"\s*\[default: (.*)\]$")
 
@@ -38,9 +39,9 @@ class _Recorder:
 
 def page() -> str:
     """The whole page, as Markdown."""
-    described_in: dict[Record, str] = {}
+    described: set[Record] = set()
     root = typer.main.get_command(app)
-    sections = [_section(name, context, described_in) for name, context in _commands(root, "halo-forge", None)]
+    sections = [_section(name, context, described) for name, context in _commands(root, "halo-forge", None)]
     return "\n".join([_INTRODUCTION, *sections])
 
 
@@ -55,24 +56,18 @@ def _commands(command: Any, name: str, parent: Any) -> Iterator[tuple[str, Any]]
         yield from _commands(command.commands[child], child, context)
 
 
-def _section(name: str, context: Any, described_in: dict[Record, str]) -> str:
-    """One command's section. `described_in` names the command that describes each option, and gains this one's."""
+def _section(name: str, context: Any, described: set[Record]) -> str:
+    """One command's section, without the options that are `described` already. Its own are added to those."""
     recorder = _Recorder()
     context.command.format_options(context, recorder)
-    rows = []
-    shared: dict[str, list[str]] = {}
-    for record in recorder.records:
-        owner = described_in.setdefault(record, name)
-        if owner == name:
-            rows.append(_row(*record))
-        else:
-            shared.setdefault(owner, []).append(f"`{_long_name(record[0])}`")
+    rows = [_row(*record) for record in recorder.records if record not in described]
+    described.update(recorder.records)
 
     parts = [f"## {name}", _text(context.command.help.split("\n\n")[0])]
     if rows:
         parts.append("\n".join(["| option | meaning | default |", "|---|---|---|", *rows]))
-    for owner, names in shared.items():
-        parts.append(f"As for [`{owner}`](#{owner.replace(' ', '-')}): {', '.join(names)}.")
+    if shared := len(recorder.records) - len(rows):
+        parts.append(f"It also takes {pluralise(shared, 'option')} of the commands above.")
     return "\n\n".join(parts) + "\n"
 
 
@@ -80,11 +75,6 @@ def _row(usage: str, help_text: str) -> str:
     default = _DEFAULT.search(help_text)
     cells = [f"`{usage}`", _text(_DEFAULT.sub("", help_text)), _text(default[1]) if default else ""]
     return "| " + " | ".join(cell.replace("|", r"\|") for cell in cells) + " |"
-
-
-def _long_name(usage: str) -> str:
-    option = re.search(r"--[\w-]+", usage)
-    return option[0] if option else usage
 
 
 def _text(help_text: str) -> str:

@@ -1,6 +1,7 @@
 """Declares each environment variable that halo-forge reads: its meaning, and how it enters the container.
 
-The manual's page is generated from this, and ``make check`` fails for a variable that is read but not declared.
+The manual's page is generated from this, without the variables of services and of the system. ``make check`` fails for
+a variable that is read but not declared.
 """
 
 from __future__ import annotations
@@ -60,39 +61,34 @@ SETTINGS = {
     "HALO_FORGE_SPEEDUPS": _passed(
         "`off` disables the [optimisations of judging](../internals/judging.md), of streams and of "
         "[llama.cpp's sampling](../internals/engines.md#local-engines). Results stay the same, but take longer. "
-        "`no-resident-javac`, `no-direct-go` and [`no-known-hashes`](engines.md#loading-and-hangs) disable one each, "
+        "`no-resident-javac`, `no-direct-go` and `no-known-hashes` disable one each, "
         "and a comma joins them. `off` and `no-native` also ignore llama.cpp's "
         "[build for this CPU](engines.md#a-faster-build-for-your-cpu), whose texts differ."
     ),
     "HALO_FORGE_WHOLE_COMPLETIONS": _passed("`1` lets a completion continue after its function's closing brace."),
     "HALO_FORGE_VERBOSE": _passed("`1` does what `--verbose` does, also for the Python functions."),
     "HALO_FORGE_HANG_TIMEOUT": _passed(
-        "The seconds after which an engine or a trainer that "
-        "[hangs](engines.md#loading-and-hangs) is ended; by default 300, and 0 for never."
+        "The seconds after which an engine or a trainer that hangs is ended; by default 300, and 0 for never."
     ),
     "HALO_FORGE_TOKEN": _passed(
         "The [access token](serve.md#access) of `halo-forge serve`, for the server, the runs that use it, and NeMo Gym."
     ),
     "HALO_FORGE_WORKERS": _passed(
-        "The number of answers that a [reward function](rewards.md#workers) judges in parallel, in each process."
+        "The number of answers that a [reward function](rewards.md#settings) judges in parallel, in each process."
     ),
     "HALO_FORGE_PYTHON": _host_only(
         "A virtual environment whose packages are available to the answers that a "
-        "[reward function](rewards.md#workers) judges."
+        "[reward function](rewards.md#settings) judges."
     ),
     "HALO_FORGE_TESTLIB": _host_only(
-        "The path of a local `testlib.h` for [checkers](checkers.md#conventions), which avoids the download."
+        "The path of a local `testlib.h` for [checkers](tests.md#checkers), which avoids the download."
     ),
-    "HALO_FORGE_MAVEN_URL": _passed(
-        "The URL of a [mirror](dependencies.md#mirrors-and-machines-without-a-registry) of Maven Central."
-    ),
+    "HALO_FORGE_MAVEN_URL": _passed("The URL of a [mirror](projects.md#dependencies) of Maven Central."),
     "HALO_FORGE_REPOS": _host_only(
-        "A directory of local clones, as `OWNER/NAME`, that "
-        "[SWE-bench](swe-bench.md#downloads-and-the-cache) uses instead of GitHub."
+        "A directory of local clones, as `OWNER/NAME`, that [SWE-bench](swe-bench.md#downloads) uses instead of GitHub."
     ),
     "HALO_FORGE_SOURCES": _host_only(
-        "A directory of the archives that [SWE-bench's builds](swe-bench.md#compiled-projects) "
-        "would otherwise download."
+        "A directory of the archives that [SWE-bench's builds](swe-bench.md#downloads) would otherwise download."
     ),
     "HALO_FORGE_CONDA_CHANNEL": _network(
         "The URL of a mirror of conda-forge, for SWE-bench's environments and the container's toolchains."
@@ -105,22 +101,17 @@ SETTINGS = {
     "TRACKIO_PROJECT": _if_named("The project for `--track trackio`; by default `halo-forge`."),
 }
 OF_SERVICES = {
-    name: _if_named(
-        f"The {'address' if name == service.root_variable else 'API key'} "
-        f"for [`{service.name}:NAME`](servers.md#short-names)."
-    )
+    name: _if_named(f"The {'address' if name == service.root_variable else 'API key'} for `{service.name}:NAME`.")
     for service in SERVICES.values()
     for name in (*service.key_variables, service.root_variable)
 } | {
-    "OPENAI_API_KEY": _passed("The API key for `openai:NAME`, and [for `OPENAI_BASE_URL`](servers.md#keys)."),
+    "OPENAI_API_KEY": _passed("The API key for `openai:NAME`, and for `OPENAI_BASE_URL`."),
     "OPENAI_BASE_URL": _passed("The address for `openai:NAME`, and for `--engine openai --model NAME`."),
 }
 OF_THE_SYSTEM = {
-    "OLLAMA_CONTEXT_LENGTH": _passed("If it is set, a local [Ollama](servers.md#ollama) keeps its own context."),
-    "OLLAMA_NUM_PARALLEL": _passed(
-        "The number of episodes that an agent plays at once on a local [Ollama](servers.md#ollama)."
-    ),
-    "CUDA_VISIBLE_DEVICES": _host_only("The GPUs that [`--gpus`](gpus.md) chooses from, in this order."),
+    "OLLAMA_CONTEXT_LENGTH": _passed("If it is set, a local Ollama keeps its own context."),
+    "OLLAMA_NUM_PARALLEL": _passed("The number of episodes that an agent plays at once on a local Ollama."),
+    "CUDA_VISIBLE_DEVICES": _host_only("The GPUs that `--gpus` chooses from, in this order."),
     "HIP_VISIBLE_DEVICES": _host_only("The equivalent of `CUDA_VISIBLE_DEVICES` for ROCm."),
     "OMP_NUM_THREADS": _host_only(
         "The number of threads of the engine `vllm` on a CPU, and of each replica and rank. By "
@@ -142,24 +133,22 @@ OF_THE_SYSTEM = {
     "LD_LIBRARY_PATH": _host_only("Passed on to the Python that runs the confined sandbox's monitor."),
     **dict.fromkeys(
         ("UV_INDEX", "UV_FIND_LINKS"),
-        _network(
-            "Your sources of packages, which [`--install`](commits.md#packages-of-old-commits) adds to the project's."
-        ),
+        _network("Your sources of packages, which `--install` adds to the project's."),
     ),
-    "CARGO_HOME": _host_only("Where [tasks from commits](commits.md) find the cached crates; by default `~/.cargo`."),
+    "CARGO_HOME": _host_only("Where tasks from commits find the cached crates; by default `~/.cargo`."),
     **dict.fromkeys(
         (
             *("VIRTUAL_ENV", "CONDA_PREFIX", "CONDA_DEFAULT_ENV", "UV_PROJECT_ENVIRONMENT"),
             *("POETRY_VIRTUALENVS_PATH", "POETRY_CACHE_DIR"),
         ),
-        _host_only("Helps to find [a repository's environment](commits.md#the-python-environment)."),
+        _host_only("Helps to find a repository's environment."),
     ),
     "XDG_CONFIG_HOME": _host_only(
         "The directory in which halo-forge looks for `llama.cpp/config.ini`; by default `~/.config`."
     ),
     **dict.fromkeys(
         ("TORCHELASTIC_RUN_ID", "WORLD_SIZE", "SLURM_STEP_NUM_TASKS", "SLURM_PTY_PORT"),
-        _host_only("Shows whether [a launcher](gpus.md#torchrun-and-srun) has started the command several times."),
+        _host_only("Shows whether a launcher has started the command several times."),
     ),
     **dict.fromkeys(
         ("NCCL_P2P_DISABLE", "NCCL_IB_DISABLE"),

@@ -1,6 +1,6 @@
 """The kinds of `Caveat`. Each declares how serious it is, and what a merge of shards does with it.
 
-docs/reference/results.md says what each kind means.
+The message of a caveat says what it means, and what to do about it.
 """
 
 from __future__ import annotations

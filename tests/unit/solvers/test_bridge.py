@@ -9,7 +9,6 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import Any
 
 import anthropic
@@ -330,12 +329,6 @@ def test_tools_in_an_item_are_offered() -> None:
     item = {"type": "additional_tools", "role": "developer", "tools": [{"type": "function", "name": "read"}]}
     incoming = read("/responses", input=[item, *QUESTION])
     assert ([tool.name for tool in incoming.tools], len(incoming.messages)) == (["read"], 1)
-
-
-def test_the_manual_lists_all_that_is_left_out_without_a_word() -> None:
-    manual = (Path(__file__).parents[3] / "docs/reference/agent-programs.md").read_text()
-    names = [*" ".join(reading.IGNORED_FIELDS.values()).split(), *reading.HOSTED_TOOLS, *reading.MEDIA]
-    assert [name for name in names if f"`{name}`" not in manual] == []
 
 
 def test_numbers_that_json_can_not_have_become_texts() -> None:

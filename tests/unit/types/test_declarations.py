@@ -33,7 +33,7 @@ from halo_forge.types.problem_fields import Hashed, Sent, use_of
 from halo_forge.types.project import Instance, MaskedFunction, Project, Tree
 
 SOURCE = Path(halo_forge.__file__).parent
-MANUAL = Path(__file__).parents[3] / "docs" / "reference" / "results.md"
+
 
 PLAIN = Problem("p", "p", Language.PYTHON)
 CHECKER = Checker(Convention.KATTIS, {"a.py": ""}, "a.py")
@@ -87,12 +87,6 @@ def test_every_caveat_has_a_declared_kind() -> None:
     made = {kind for file in SOURCE.rglob("*.py") for kind in kinds_in(file)}
     assert {"no_main", "unread_key", "adapter_unused"} <= made  # each way to make one is found
     assert (made | set(AnswerFault)) - CAVEAT_KINDS.keys() == set()
-
-
-def test_the_manual_lists_the_declared_kinds() -> None:
-    table = MANUAL.read_text().partition("| `kind` | meaning |")[2].partition("\n\n")[0]
-    cells = re.findall(r"^\| ([^|]+)", table, re.MULTILINE)
-    assert {name.removesuffix(LATER) for name in re.findall(r"`(\w+)`", "".join(cells))} == CAVEAT_KINDS.keys()
 
 
 def test_later_tries_have_the_severity_of_the_first_and_unknown_kinds_warn() -> None:
