@@ -9,7 +9,7 @@ import pytest
 
 import halo_forge
 from halo_forge.cli.commands.tools import ManualOptions
-from halo_forge.cli.handlers.manual import pages_in, run_manual
+from halo_forge.cli.handlers.manual import FORMER_PAGES, pages_in, run_manual
 from halo_forge.cli.manual_pages import search, sections_of, without_marks
 from halo_forge.errors import UserError
 
@@ -27,6 +27,28 @@ def test_a_link_to_a_section_prints_only_that_section(capsys: pytest.CaptureFixt
     run_manual(ManualOptions(page="../reference/formats.md#spreadsheets"))
     assert len(re.findall(r"(?m)^##+ ", printed := capsys.readouterr().out)) == 1
     assert re.match(r"#+ Spreadsheets\n", printed)
+
+
+def test_the_topic_of_each_former_page_exists() -> None:
+    pages = pages_in(DOCS)
+    addresses = {section.address for name, file in pages.items() for section in sections_of(name, file.read_text())}
+    assert set(FORMER_PAGES.values()) - addresses == set()
+    assert FORMER_PAGES.keys() & pages.keys() == set()
+
+
+@pytest.mark.parametrize(
+    ("former", "heading"),
+    [
+        ("commands", "# Running a benchmark"),
+        ("docs/reference/costs.md", "## Costs"),
+        ("costs#the-spending-limit", "### The spending limit"),
+        ("costs#a-former-heading", "## Costs"),
+        ("internals/agents", "# The design of halo-forge"),
+    ],
+)
+def test_a_former_page_prints_its_topic(former: str, heading: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run_manual(ManualOptions(page=former)) == 0
+    assert capsys.readouterr().out.startswith(f"{heading}\n")
 
 
 def test_only_the_marks_of_real_blocks_are_removed() -> None:
@@ -71,8 +93,8 @@ def test_a_terminal_gets_no_markdown_and_whole_commands(
 def test_the_list_has_every_page(capsys: pytest.CaptureFixture[str]) -> None:
     run_manual(ManualOptions())
     names = re.findall(r"^  (\S+)", capsys.readouterr().out, re.MULTILINE)
-    assert len(names) == len([file for file in DOCS.glob("*/*.md") if file.stem != "README"])
-    assert {"agents", "internals/agents", "troubleshooting"} <= set(names)
+    assert len(names) == len([file for file in DOCS.rglob("*.md") if file.stem != "README"])
+    assert {"agents", "design", "troubleshooting"} <= set(names)
 
 
 def test_a_misspelt_page_gets_the_right_name() -> None:
@@ -98,5 +120,5 @@ def test_messages_cite_pages_by_the_command_that_prints_them() -> None:
         has_help = file.parent.name == "commands"
         docstrings = {node.value for node in nodes if isinstance(node, ast.Expr) and not has_help}
         shown = (str(node.value) for node in nodes if isinstance(node, ast.Constant) and node not in docstrings)
-        with_paths += (text for text in shown if re.search(r"docs/(guide|reference|internals)/", text))
+        with_paths += (text for text in shown if re.search(r"docs/(guide/|reference/|design)", text))
     assert with_paths == []

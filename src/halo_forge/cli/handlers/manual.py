@@ -16,8 +16,36 @@ from halo_forge.host import program
 
 _PACKAGE = Path(halo_forge.__file__).parent
 _PLACES = (_PACKAGE / "docs", _PACKAGE.parents[1] / "docs")  # in a wheel, and in a clone
-_PARTS = ("guide", "reference", "internals")
+_PARTS = {"Guide": "guide/*.md", "Reference": "reference/*.md", "Design": "design.md"}
 _MAX_MATCHES = 15
+
+FORMER_PAGES = {
+    "agent-programs": "agents#agent-programs",
+    "agent-training": "rewards#episodes-for-a-trainer",
+    "checkers": "tests#checkers",
+    "commands": "running",
+    "commits": "from-repo",
+    "costs": "servers#costs",
+    "datasets": "sets#data-sets-for-training",
+    "decide": "compare#sampling-until-the-result-is-clear",
+    "dependencies": "projects#dependencies",
+    "dry-run": "running#see-the-plan-first",
+    "forged-passes": "sandbox#forged-passes",
+    "gpus": "engines#several-gpus",
+    "hardware": "results#memory-and-energy",
+    "infilling": "prompts#fill-in-the-middle",
+    "languages": "verdicts#languages",
+    "polyglot": "sets#aiders-polyglot-set",
+    "protocols": "prompts#protocols-of-other-harnesses",
+    "strengthen": "audit#add-tests",
+    "time-limit": "running#limit-the-time",
+    "token-limits": "running#token-limits",
+    "trackers": "report#experiment-trackers",
+    "view": "report#watch-a-run-in-a-browser",
+    "watching": "report#in-the-terminal",
+    "workspace": "python#workspaces",
+}
+"""Where the topics of earlier versions' pages are now. Stored results and users' notes still name those pages."""
 
 
 def run_manual(options: ManualOptions) -> int:
@@ -28,29 +56,39 @@ def run_manual(options: ManualOptions) -> int:
     pages = pages_in(folder)
     if options.page is None:
         _print_list(pages, folder)
-    elif (name := _page_name(options.page)) in pages:
-        _print_page(_text_of(name, pages[name], anchor=options.page.partition("#")[2]))
+        return 0
+
+    name, _, topic = _address_today(options.page).partition("#")
+    if name in pages:
+        _print_page(_text_of(name, pages[name], options.page.partition("#")[2], topic))
     else:
         _print_matches(options.page, pages)
     return 0
 
 
 def pages_in(folder: Path) -> dict[str, Path]:
-    """The pages by name. The internals have a prefix, because they share names with the reference."""
-    files = (file for part in _PARTS for file in sorted((folder / part).glob("*.md")) if file.stem != "README")
-    return {f"internals/{file.stem}" if file.parent.name == "internals" else file.stem: file for file in files}
+    """The pages by name."""
+    files = (file for pattern in _PARTS.values() for file in sorted(folder.glob(pattern)))
+    return {file.stem: file for file in files if file.stem != "README"}
 
 
 def _page_name(given: str) -> str:
     """The name of a page. A link or a path from another page works too."""
-    path = Path(given.partition("#")[0])
-    return f"internals/{path.stem}" if path.parent.name == "internals" else path.stem
+    return Path(given.partition("#")[0]).stem
 
 
-def _text_of(name: str, file: Path, anchor: str = "") -> str:
-    """The section with this anchor, or else the whole page, because a link may be older than the headings."""
+def _text_of(name: str, file: Path, *anchors: str) -> str:
+    """The section of the first anchor that exists, or else the whole page, because a link may be older than it."""
     text = without_marks(file.read_text(encoding="utf-8"))
-    return next((section.text for section in sections_of(name, text) if section.anchor == anchor), text)
+    sections = sections_of(name, text) if anchors else []
+    return next((section.text for anchor in anchors for section in sections if section.anchor == anchor), text)
+
+
+def _address_today(given: str) -> str:
+    """The name of a page, or for a former page the address of its topic."""
+    if Path(given).parent.name == "internals":
+        return "design"
+    return FORMER_PAGES.get(_page_name(given), _page_name(given))
 
 
 def _title_of(file: Path) -> str:
@@ -77,13 +115,14 @@ def _print_matches(query: str, pages: dict[str, Path]) -> None:
 
 def _print_list(pages: dict[str, Path], folder: Path) -> None:
     width = max(map(len, pages))
-    for part in _PARTS:
-        typer.echo(f"{part.capitalize()}:")
+    for part, pattern in _PARTS.items():
+        typer.echo(f"{part}:")
         for name, file in pages.items():
-            if file.parent.name == part:
+            if file.match(pattern):
                 typer.echo(f"  {name:{width}}  {_title_of(file)}")
         typer.echo()
     typer.echo(f"`halo-forge manual PAGE` prints one, and `halo-forge manual WORD` searches. The files are in {folder}")
+    typer.echo("The changelog, the measurements and the examples are only in halo-forge's repository.")
 
 
 def _print_page(text: str) -> None:
