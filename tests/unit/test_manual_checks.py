@@ -1,9 +1,9 @@
-"""What `make check` finds in the manual: broken links, and environment variables without a description."""
+"""What `make check` finds in the manual: broken links, variables without a description, and too many words."""
 
 from pathlib import Path
 
 import pytest
-from tools.manual import environment, links
+from tools.manual import environment, links, size
 
 from support.problems.repositories import write_files
 
@@ -21,6 +21,16 @@ def test_broken_links_are_found_in_pages_and_in_messages(tmp_path: Path) -> None
         "README.md:7: gone.png: no such file",
         "src/x.py:2: docs/b.md: no such file",
     ]
+
+
+def test_the_budget_is_for_all_pages_together(tmp_path: Path) -> None:
+    write_files(tmp_path, {"a.md": b"# Title\n\n```sh\nls -l\n```\n", "b/c.md": b"word " * (size.BUDGET - 6)})
+    assert size.size_of(tmp_path) == size.Size(words=size.BUDGET, in_examples=2)
+    assert size.mistakes(size.size_of(tmp_path)) == []
+
+    (tmp_path / "d.md").write_text("two more")
+    (mistake,) = size.mistakes(size.size_of(tmp_path))
+    assert mistake.startswith("docs/ has 2 words too many")
 
 
 @pytest.mark.parametrize(

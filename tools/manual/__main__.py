@@ -7,7 +7,7 @@ import json
 import sys
 from pathlib import Path
 
-from tools.manual import cache, environment, links, options, services
+from tools.manual import cache, environment, links, options, services, size
 
 from halo_forge.problems.own_files.exact import row_schema
 
@@ -34,6 +34,10 @@ def main() -> str | None:
             mistakes.append(f"{path.relative_to(ROOT)} is stale; run `make docs`")
     mistakes += environment.mistakes(ROOT / "src")
     mistakes += links.mistakes(ROOT)
+
+    manual_size = size.size_of(ROOT / "docs")
+    sys.stdout.write(f"docs/ has {manual_size}\n")
+    mistakes += size.mistakes(manual_size)
     return "\n".join(mistakes) or None
 
 
