@@ -136,8 +136,8 @@ class HeldOutSampling:
 
     samples: int = setting(
         "Samples for each dev and test problem.",
-        default=8, flags=("--samples", "-n"), metavar="N", shown="8; on a CPU 2 to 8; for an agent 1; for demo, 4",
-        valid=_SAMPLES,
+        default=8, flags=("--samples", "-n"), metavar="N", valid=_SAMPLES,
+        shown="8; for an agent 1; for demo, 4; for easy-go on a CPU, 2 to 8",
     )
     temperature: float = setting(
         "The temperature of the dev and test samples.", default=0.7, metavar="T", valid=_TEMPERATURE
