@@ -37,7 +37,7 @@ CASES = [
     if folder.is_dir() and folder.name in set(Language)
     for path in sorted(folder.glob("*/case.toml"))
 ]
-# What differs in the confined sandbox, as the table in docs/reference/sandbox.md says.
+# What differs in the confined sandbox, as docs/reference/sandbox.md says.
 WITHOUT_NAMESPACES = {
     "bash-disk_filler": {Outcome.OUTPUT_LIMIT, Outcome.TIME_LIMIT},
     "c-disk_filler": {Outcome.OUTPUT_LIMIT},

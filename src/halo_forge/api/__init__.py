@@ -60,7 +60,7 @@ def run(
         model: any value of ``--model``, or a function from chat messages to a text. The function is called in this
             thread. An unfinished run of it is resumed if `model_name` is given, and a finished one is repeated.
         prompts: the name or the file of a problem set, or its problems as dicts.
-        dry_run: only check the run, and return its plan (docs/reference/dry-run.md).
+        dry_run: only check the run, and return its plan (docs/reference/running.md).
 
     Returns:
         the result. If generating or judging failed for some samples, its `missing` or `unscored` is above 0.

@@ -1,6 +1,6 @@
 """The plug-in for Inspect AI: a sandbox provider named ``halo-forge``, and the scorer `verdict`.
 
-Inspect imports this module through an entry point. docs/reference/workspace.md shows how to use both.
+Inspect imports this module through an entry point. docs/reference/python.md shows how to use both.
 """
 
 from __future__ import annotations

@@ -152,7 +152,7 @@ class Judge(Closeable):
         *,
         deadline_s: float | None = None,
     ) -> list[Verdict]:
-        """Judge answers to problems, in order. A problem may also be a row of a data set (docs/reference/datasets.md).
+        """Judge answers to problems, in order. A problem may also be a row of a data set (docs/reference/sets.md).
 
         Answers that are not judged within `deadline_s` seconds are stopped and get no verdict (`judge_error`).
         """

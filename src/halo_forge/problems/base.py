@@ -379,7 +379,7 @@ class _SetBuilder:
         problems, notes = with_habits_of_file(list(self.problems.values())), list(self._source.notes)
         if not problems and self.untested:
             raise self._source.invalid(
-                "no row has tests that can be read; 'halo-forge manual datasets' lists the shapes that can"
+                "no row has tests that can be read; 'halo-forge manual sets' lists the shapes that can"
             )
         if not problems:
             raise self._source.invalid("there is no problem in it; write one JSON object a line, each with a 'prompt'")

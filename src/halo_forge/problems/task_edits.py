@@ -1,6 +1,6 @@
 """Applies ``task-edits.txt``, in which a user corrects the tasks that were made from commits.
 
-halo-forge never writes the file. docs/reference/commits.md has its rules, and `halo_forge.store.shelf` says
+halo-forge never writes the file. docs/reference/from-repo.md has its rules, and `halo_forge.store.shelf` says
 what an edit does to a stored run.
 """
 

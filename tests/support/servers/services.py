@@ -1,6 +1,6 @@
 """Hosted services on loopback, as their documentation describes them: lists of models, refusals and forms of answers.
 
-No real service was asked. docs/reference/servers.md lists the services.
+No real service was asked. docs/reference/services.md lists the services.
 """
 
 from __future__ import annotations

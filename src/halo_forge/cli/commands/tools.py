@@ -184,7 +184,7 @@ class ViewOptions(Options):
     """Watch runs and read their samples or episodes in a browser.
 
     It serves the page of --html for a result, a running run, or a folder of them, and prints its address. It only
-    reads, and listens only on this machine (see halo-forge manual view).
+    reads, and listens only on this machine (see halo-forge manual report).
 
     \b
     Examples:

@@ -54,11 +54,9 @@ def list_sets(_: Options) -> None:
     table = plain_table("set", "content", "from")
     for name, data_set in DATA_SETS.items():
         table.add_row(name, data_set.content, data_set.repository)
-    _print_unwrapped(
-        "For training, from the hub too; NAME:test is the test split (see halo-forge manual datasets):", table
-    )
-    out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (see halo-forge manual polyglot).")
-    out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], from GitHub (see halo-forge manual infilling).")
+    _print_unwrapped("For training, from the hub too; NAME:test is the test split (see halo-forge manual sets):", table)
+    out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (see halo-forge manual sets).")
+    out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], from GitHub (see halo-forge manual prompts).")
     out().print("Easy C++, with a split for training: mbcpp, mbcpp:one-example and mbcpp:strong, also from GitHub.")
     out().print("Easy Go, for a first training on a CPU: easy-go and easy-go:train, partly from GitHub.")
     instances = " and ".join(f"{name} ({subset.size})" for name, subset in swe_bench.SETS.items())

@@ -1,4 +1,4 @@
-"""Chooses the files of a repository that enter a set. docs/reference/from-repo.md has the rules and their limits."""
+"""Chooses the files of a repository that enter a set. A set may be shared, so secrets stay out."""
 
 from __future__ import annotations
 

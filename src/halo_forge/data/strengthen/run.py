@@ -1,4 +1,4 @@
-"""Strengthens a set or resumes that, and writes the new problem file (docs/reference/strengthen.md)."""
+"""Strengthens a set or resumes that, and writes the new problem file (docs/reference/audit.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`Environment` opens the tasks of a problem set for a trainer (docs/reference/agent-training.md).
+"""`Environment` opens the tasks of a problem set for a trainer (docs/reference/rewards.md).
 
 This module is the caller's side, and holds no sandbox. `process` does the work in a child process, with the same code
 as a run. `trl` adapts an environment to TRL, and `halo_forge.integrations.serve.sessions` serves it over HTTP.

@@ -1,4 +1,4 @@
-"""Reads the tests of a data set's row, in any of the forms that docs/reference/datasets.md lists.
+"""Reads the tests of a data set's row, in the forms of the published sets (docs/reference/sets.md).
 
 Each may be JSON text or a compressed pickle (`halo_forge.problems.records.unpack`), and may be nested in an object
 under a key such as ``test_cases``. `halo_forge.problems.datasets.convert` adds the checker, if there is one.

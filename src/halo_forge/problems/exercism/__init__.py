@@ -1,4 +1,4 @@
-"""Reads exercises in Exercism's layout, such as those of Aider's polyglot benchmark (docs/reference/polyglot.md).
+"""Reads exercises in Exercism's layout, such as those of Aider's polyglot benchmark (docs/reference/sets.md).
 
 A directory is one exercise, which has a ``.meta/config.json``, or it has exercises below it. Each becomes a project
 whose reference is the exercise's example. `tracks` knows how each language is built and tested, and `polyglot` fetches

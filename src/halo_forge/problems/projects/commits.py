@@ -24,7 +24,7 @@ _NEW_LEVELS = 4  # an answer may create this many directory levels below the dee
 
 
 class CommitRecord(ClosedRecord):
-    """A commit and its tests (docs/reference/commits.md). `before`, `tested`, `after` and `patch` name objects."""
+    """A commit and its tests (docs/reference/from-repo.md). `before`, `tested`, `after` and `patch` name objects."""
 
     repository: Text
     commit: Text

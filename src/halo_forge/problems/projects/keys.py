@@ -53,7 +53,7 @@ TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinsta
 
 
 class DependenciesRecord(ClosedRecord):
-    """The key ``dependencies`` of a project (docs/reference/dependencies.md)."""
+    """The key ``dependencies`` of a project (docs/reference/projects.md)."""
 
     npm: Text | None = None
     maven: _TextOrList | None = None

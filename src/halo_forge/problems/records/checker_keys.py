@@ -1,4 +1,4 @@
-"""Reads the keys ``checker`` and ``interactor`` of halo-forge's own format (docs/reference/checkers.md).
+"""Reads the keys ``checker`` and ``interactor`` of halo-forge's own format (docs/reference/tests.md).
 
 The value of each is an object, or just the source code. If it names no calling convention, the convention is inferred
 from the source, but only if that is unambiguous: with the wrong convention, the checker would confuse the expected

@@ -1,7 +1,7 @@
 """BigCodeBench: Python functions that use many libraries, each with a unittest test case.
 
 Zhuo et al., "BigCodeBench: Benchmarking Code Generation with Diverse Function Calls and Complex Instructions", 2024,
-arXiv:2406.15877. docs/reference/formats.md describes the keys and the limits.
+arXiv:2406.15877. docs/reference/sets.md says how to install its libraries.
 
 There are two prompts for each problem. `FORMAT` asks for the completion of a program (``complete_prompt``), and
 `INSTRUCT_FORMAT` describes the task in natural language (``instruct_prompt``). ``code_prompt`` is the start of the

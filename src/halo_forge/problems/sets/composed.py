@@ -1,4 +1,4 @@
-"""The built-in set ``composed``: small Python tasks for training a model (docs/reference/formats.md).
+"""The built-in set ``composed``: small Python tasks for training a model (docs/reference/sets.md).
 
 A task is a chain of one to three simple operations on a list, a string, a dict or numbers. ``tools/composed`` generates
 the tasks, with assertions that distinguish the reference solution from wrong versions of it.

@@ -1,7 +1,7 @@
 """LiveCodeBench's code generation problems, from programming contests.
 
 Jain et al., "LiveCodeBench: Holistic and Contamination Free Evaluation of Large Language Models for Code", 2024,
-arXiv:2403.07974. docs/reference/formats.md has its keys, and the rules by which it is judged. All answers are Python.
+arXiv:2403.07974. It is judged by the rules of its own harness. All answers are Python.
 
 An answer is either a program that is run on each input, or a function that is called with each input. The function is
 named by ``func_name`` in the metadata, and is a method of ``Solution`` or a bare function.

@@ -1,7 +1,7 @@
 """MBPP: small Python tasks, each described in a sentence and tested by a few asserts.
 
 Austin et al., "Program Synthesis with Large Language Models", 2021, arXiv:2108.07732. Both published files are
-supported. docs/reference/formats.md lists their keys.
+supported.
 
 The prompt is the task's text followed by its tests, as in the paper and in later evaluations of MBPP, because the
 text alone does not name the function. `Problem.entry_point` is the function that the first assert calls, preferably one

@@ -1,4 +1,4 @@
-"""Converts a result, or the steps of a RAFT run, to tracker records (docs/reference/results.md)."""
+"""Converts a result, or the steps of a RAFT run, to tracker records (docs/reference/report.md)."""
 
 from __future__ import annotations
 

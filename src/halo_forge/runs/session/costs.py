@@ -1,4 +1,4 @@
-"""Chooses the prices of a run, and applies ``--max-cost`` to one run or to several (docs/reference/costs.md)."""
+"""Chooses the prices of a run, and applies ``--max-cost`` to one run or to several (docs/reference/servers.md)."""
 
 from __future__ import annotations
 

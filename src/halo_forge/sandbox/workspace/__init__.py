@@ -1,4 +1,4 @@
-"""A directory tree in a sandbox whose files outlive the commands that run in it (docs/reference/workspace.md).
+"""A directory tree in a sandbox whose files outlive the commands that run in it (docs/reference/python.md).
 
 `shell` has the class, and `arguments` checks what it is given. `files` reads and writes for the host, `changes` finds
 what commands have changed, and `disk` enforces the disk limit. This package can be imported on any system; opening a

@@ -1,4 +1,4 @@
-"""Reads the TOML file that defines an agent program (docs/reference/agent-programs.md)."""
+"""Reads the TOML file that defines an agent program (docs/reference/agents.md)."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def read_program(name: str) -> Program:
     path = _SHIPPED_DIRECTORY / f"{name}.toml" if name in shipped else Path(name)
     if not os.path.lexists(path) and os.sep not in name and not path.suffix:
         raise UserError(option, f": there is no such program or file; give a TOML file, or one of {', '.join(shipped)}")
-    content = read_toml(str(path), "halo-forge manual agent-programs")
+    content = read_toml(str(path), "halo-forge manual agents")
     settings = _validate_settings({key.replace("-", "_"): value for key, value in content.items()}, option)
     return Program(settings.name or path.stem, option, Path(os.path.abspath(path)).parent, settings)
 
@@ -110,7 +110,7 @@ def _validate_settings(content: Mapping[str, object], option: str) -> ProgramSet
     try:
         settings = msgspec.convert(content, ProgramSettings)
     except msgspec.ValidationError as error:
-        raise UserError(option, f": {error}; 'halo-forge manual agent-programs' describes the keys") from None
+        raise UserError(option, f": {error}; 'halo-forge manual agents' describes the keys") from None
     for name in settings.files:
         if not name.startswith("~/") or ".." in Path(name).parts or name.endswith("/"):
             raise UserError(option, f": the file {quote(name)} has to be in the home directory; write it as ~/NAME")

@@ -1,4 +1,4 @@
-"""Installs a project's third-party packages: npm packages, jars and crates (docs/reference/dependencies.md).
+"""Installs a project's third-party packages: npm packages, jars and crates (docs/reference/projects.md).
 
 A problem only names them. They are fetched once, outside the sandbox, and none of their code runs while that happens.
 `store` keeps them, and each other module knows one registry. A project's one-time build step is in

@@ -12,7 +12,7 @@ A model without a stop sequence keeps writing after the function. From that text
 or the tests need are kept: helpers, types and constants. The rest, complete or not, is neither compiled nor run.
 
 The solution and its tests run in one process here, so a program has to print a secret marker after the tests have
-returned. docs/reference/forged-passes.md says what that prevents, and how a pass can still be forged.
+returned. docs/reference/sandbox.md says what that prevents, and how a pass can still be forged.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Makes tasks for an agent from a repository's commits: ``data from-repo --commits`` (docs/reference/commits.md).
+"""Makes tasks for an agent from a repository's commits: ``data from-repo --commits`` (docs/reference/from-repo.md).
 
 `build` makes the set, `maker` makes one task, and `rechecking` reruns stored tasks.
 
