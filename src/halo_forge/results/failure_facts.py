@@ -1,7 +1,7 @@
 """Finds facts that may explain why an episode failed, such as a repeated command. No model is asked, nothing is run.
 
 A fact is an observation, not a cause: `count_facts` therefore counts it among the passed episodes too.
-benchmarks/reports/view.py has the rule by which the facts were chosen, and docs/reference/report.md defines them.
+benchmarks/reports/view.py has the rule by which the facts were chosen.
 """
 
 from __future__ import annotations
@@ -54,11 +54,11 @@ _SHELL_TEXT = re.compile(  # the parts of a script that are not searched for com
 class Fact(StrEnum):
     """Something that an episode did."""
 
-    REPEATED = "repeated"
-    NO_CHANGE = "no_change"
-    OTHER_FILES = "other_files"
-    BROKE_TESTS = "broke_tests"
-    NETWORK = "network"
+    REPEATED = "repeated"  # several steps in a row had the same commands and outputs
+    NO_CHANGE = "no_change"  # the final diff or file is empty
+    OTHER_FILES = "other_files"  # the diff changes files, but none that the reference changes
+    BROKE_TESTS = "broke_tests"  # a test that passed before the change does not pass
+    NETWORK = "network"  # a command looks like a download, or fails with a network error
 
 
 @dataclass(frozen=True, slots=True)

@@ -118,7 +118,7 @@ def test_a_problem_that_cannot_be_sent_gets_no_verdict(judge: Judge) -> None:
 
 def test_the_examples_of_the_manual_work() -> None:
     page = Path(__file__).parents[3] / "docs/reference/python.md"
-    section = page.read_text().split("\n## Judge answers\n")[1]
+    section = page.read_text().split("\n## Judge answers\n")[1].partition("\n## ")[0]
     exec("\n".join(re.findall(r"^```python\n(.*?)^```", section, re.DOTALL | re.MULTILINE)), {})
 
 
