@@ -102,6 +102,11 @@ def test_a_misspelt_page_gets_the_right_name() -> None:
         run_manual(ManualOptions(page="fromats"))
 
 
+def test_a_generated_page_is_listed_by_its_title(capsys: pytest.CaptureFixture[str]) -> None:
+    run_manual(ManualOptions())
+    assert re.search(r"(?m)^  options +Options$", capsys.readouterr().out)
+
+
 def test_a_word_that_is_nearly_a_page_also_gets_that_page(capsys: pytest.CaptureFixture[str]) -> None:
     run_manual(ManualOptions(page="format"))
     assert capsys.readouterr().out.endswith(" manual formats\n")

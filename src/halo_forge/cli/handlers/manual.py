@@ -92,7 +92,8 @@ def _address_today(given: str) -> str:
 
 
 def _title_of(file: Path) -> str:
-    return file.read_text(encoding="utf-8").partition("\n")[0].removeprefix("# ")
+    lines = file.read_text(encoding="utf-8").splitlines()  # a generated page starts with a comment
+    return next(line.removeprefix("# ") for line in lines if line.startswith("# "))
 
 
 def _print_matches(query: str, pages: dict[str, Path]) -> None:
