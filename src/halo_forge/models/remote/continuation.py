@@ -29,6 +29,7 @@ from halo_forge.types.running import AnswerSoFar, RunningAnswers
 _log = logging.getLogger(__name__)
 
 _FREE_DRAWS = 20
+_MAX_UNANSWERED_TESTS = 2  # one may fail because of its prompt
 _MIN_READ_SHARE = 0.8  # of the cut answer's tokens, which the server has to count as a part of the prompt
 
 
@@ -39,6 +40,7 @@ class Continuation:
         self._requester = requester
         self._prefills = Prefills(requester)
         self._has_warned = False
+        self._keeper_lock = asyncio.Lock()
         self._preparing = 0  # the stored answers whose continuation still needs short requests
         self._all_prepared = asyncio.Event()
         self._all_prepared.set()
@@ -67,7 +69,11 @@ class Continuation:
     def _keeper(self, prompt: Prompt) -> Keeper:
         async def can_continue(kept: AnswerSoFar) -> bool:
             with self._holding_new_answers():
-                return not prompt.tools and await self._can_continue(prompt, as_written(kept))
+                async with self._keeper_lock:
+                    # If all streams break, so does the test, and it would hold up every retry once more.
+                    if prompt.tools or self._prefills.unanswered_tests >= _MAX_UNANSWERED_TESTS:
+                        return False
+                    return await self._can_continue(prompt, as_written(kept))
 
         return can_continue
 
@@ -94,6 +100,8 @@ class Continuation:
 
     async def _marked(self, prompt: Prompt, draft: Draft, budget: Budget) -> Reply:
         reply = await self._finished(prompt, draft, budget)
+        if reply.error is None:
+            self._prefills.unanswered_tests = 0  # the server works again
         return _with_anomaly(reply, Anomaly.REDRAWN) if budget.has_broken_off else reply
 
     async def _can_continue(self, prompt: Prompt, written: Reply) -> bool:

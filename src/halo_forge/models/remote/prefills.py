@@ -31,10 +31,12 @@ class Prefills:
     Attributes:
         trims: whether the chat template drops white space at the end of a prefill.
         shows_start_mark: whether a reply has come with one, so that no template has written it.
+        unanswered_tests: how many tests in a row the server has not answered.
     """
 
     def __init__(self, requester: Requester) -> None:
         self.trims = self.shows_start_mark = False
+        self.unanswered_tests = 0
         self._requester = requester
         self._continues: dict[bool, bool] = {}  # whether the prefill ends in the thinking -> the result of the test
         self._own_start: str | None = None  # what the model itself writes before its thinking
@@ -87,6 +89,7 @@ class Prefills:
 
     async def _test(self, prompt: Prompt, *, in_thinking: bool) -> None:
         whole = await self._requester.ask_once(prompt, _TEST_TOKENS)
+        self.unanswered_tests = self.unanswered_tests + 1 if whole is None else 0
         if whole is None or not await self._learn_own_start(prompt):
             return
         thought, said = parts_of(whole)

@@ -266,6 +266,13 @@ def test_streams_that_always_break_are_paid_for_five_times() -> None:
     assert list(noisy.paid.values()) == [5] * 8
 
 
+def test_streams_that_always_break_do_not_repeat_the_test_of_continuing() -> None:
+    with serving(Noisy(Limited(tokens_per_event=1), broken=1)) as server:
+        assert all(sample.error for sample in answers(server, list(range(400, 404))))
+    tests = [asked for asked in server.asked if asked.body["max_tokens"] == 32]
+    assert 0 < len(tests) <= 2 * HASTY.max_failed_answers
+
+
 def test_a_rate_limit_after_a_streams_opening_event_uses_up_no_paid_attempt() -> None:
     attempts = itertools.count()
 
