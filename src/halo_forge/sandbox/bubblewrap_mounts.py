@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from pathlib import Path
 
 from halo_forge.sandbox.base import WORKDIR, Command, Volume, account_files
@@ -69,14 +69,21 @@ def _volume_mounts(volume: Volume, read_only: tuple[Path, ...]) -> Iterator[str]
         yield from ("--ro-bind", str(file), path)
     # bwrap follows links when it creates a mount point. So it must not create one below a directory that an earlier
     # command could have replaced with a link. No command can replace a directory that is itself a mount point.
-    parts_below_workdir = (path.relative_to(WORKDIR).parts for path in read_only if path.is_relative_to(WORKDIR))
-    for name in {parts[0] for parts in parts_below_workdir if len(parts) > 1}:
+    for name in _parents_in_workdir(read_only):
         yield from ("--size", str(_PAGE), "--perms", "0755", "--tmpfs", f"{WORKDIR}/{name}")
 
 
-def _parent_directories(path: Path) -> Iterator[str]:
+@functools.cache
+def _parents_in_workdir(paths: tuple[Path, ...]) -> frozenset[str]:
+    """The names of the directories in `WORKDIR` that have one of these paths below them."""
+    parts_below_workdir = (path.relative_to(WORKDIR).parts for path in paths if path.is_relative_to(WORKDIR))
+    return frozenset(parts[0] for parts in parts_below_workdir if len(parts) > 1)
+
+
+def _parent_directories(path: Path, existing: Container[Path] = ()) -> Iterator[str]:
     for parent in reversed(path.parents[:-1]):  # by default bwrap makes them accessible to root only
-        yield from ("--perms", "0755", "--dir", str(parent))
+        if parent not in existing:
+            yield from ("--perms", "0755", "--dir", str(parent))
 
 
 @functools.cache
@@ -99,8 +106,10 @@ def _read_only_mounts(paths: tuple[Path, ...]) -> tuple[str, ...]:
     """The mounts of these paths, and those that hide what programs must not see in them and in the system."""
     hidden = list(hidden_in_system())
     arguments = [argument for directory in hidden for argument in _empty(directory)]
+    parents: set[Path] = set()  # no later mount covers one, because the shortest paths come first
     for path in in_mount_order(paths):
-        arguments += _parent_directories(path)
+        arguments += _parent_directories(path, existing=parents)
+        parents.update(path.parents)
         if path.is_symlink():
             arguments += ["--symlink", os.readlink(path), str(path)]
             continue
