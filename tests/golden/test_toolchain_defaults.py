@@ -130,8 +130,8 @@ def test_a_module_that_the_prompt_asks_for_is_no_missing_crate(judges: Judges) -
 @pytest.mark.nightly
 def test_the_quick_check_before_a_second_try_changes_no_verdict(judges: Judges) -> None:
     problem = silent_program(Language.CPP)
-    # The header of the whole library is built after a dozen of these.
-    failures = [verdict_of(judges, problem, "int main() { return absent; }") for _ in range(14)]
+    # The header of the whole library is built for the third of these.
+    failures = [verdict_of(judges, problem, "int main() { return absent; }") for _ in range(5)]
     assert {(verdict.outcome, verdict.detail) for verdict in failures} == {(Outcome.COMPILE_ERROR, failures[0].detail)}
 
     # This needs C++20, and its own `count` would be ambiguous beside the whole library.

@@ -200,7 +200,8 @@ class CompiledVerifier:
         if verdict.passed:
             self._health[problem.language].note_pass(verdict)
         elif verdict.outcome is Outcome.COMPILE_ERROR:
-            self.check_compiler(problem.language, verdict.detail)
+            if not repeated_errors.start_alike(self._first_errors, verdict.detail):  # or the first try has checked it
+                self.check_compiler(problem.language, verdict.detail)
         elif verdict.outcome is Outcome.RUNTIME_ERROR:
             self._health[problem.language].check(is_ordinary=True)
 

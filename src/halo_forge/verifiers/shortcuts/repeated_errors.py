@@ -14,16 +14,16 @@ from dataclasses import replace
 from halo_forge.verifiers.toolchain import CompiledLanguage
 
 WHOLE_LIBRARY = b"#include <bits/stdc++.h>\n"
-CHECK_ARGS = ("-fsyntax-only", "-fmax-errors=1")
-_MIN_USES = 12  # building that header takes as long as it saves in this many checks
+# With -fmax-errors=1, g++ stops only at the second error. Without one, it instantiates the library's templates, which
+# takes twenty times as long as the check itself.
+CHECK_ARGS = ("-fsyntax-only", "-Wfatal-errors")
 _ERROR = re.compile(r"^[^\s:]++:\d++:\d++: error: .*+", re.M)
 _REMEDY = re.compile(r"#include <|C\+\+2\d|-std=")  # the compiler suggests a header or a standard
 
 
 def for_second_try(spec: CompiledLanguage, flags: tuple[str, ...]) -> CompiledLanguage:
     """The toolchain with other flags. Few answers need it, so it builds no header before that has proved common."""
-    headers = spec.headers and replace(spec.headers, eager=0, min_uses=max(spec.headers.min_uses, _MIN_USES))
-    return replace(spec, flags=flags, headers=headers)
+    return replace(spec, flags=flags, headers=spec.headers and replace(spec.headers, eager=0))
 
 
 def is_worth_checking(errors: str) -> bool:
