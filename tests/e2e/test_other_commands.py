@@ -135,6 +135,22 @@ def test_doctor(halo: CommandLine) -> None:
     assert ("apt install bubblewrap" in answer.out) != Path("/usr/bin/bwrap").exists()
 
 
+@pytest.mark.parametrize("words", [("doctor",), ("verifiers", "list")])
+def test_a_second_check_says_what_it_has_not_tested_again(halo: CommandLine, words: tuple[str, ...]) -> None:
+    (tools := halo.directory / "tools").mkdir()
+    (tools / "bash").symlink_to("/bin/bash")
+    env = {"PATH": str(tools), "XDG_CACHE_HOME": str(halo.directory / "cache")}
+    note = "cache --clear self-tests"
+
+    first, second = halo(*words, env=env), halo(*words, env=env)
+    assert note not in first.out
+    assert note in second.out
+    assert re.search(r"bash +yes +(GNU )?bash", second.out)
+
+    assert halo(*note.split(), env=env).status == 0
+    assert note not in halo(*words, env=env).out
+
+
 def test_doctor_ends_with_what_to_install(halo: CommandLine) -> None:
     answer = halo("doctor", env={"PATH": "/nowhere", "COLUMNS": "80"})
     assert re.search(r"^go +no *$", answer.out, re.MULTILINE)

@@ -60,8 +60,8 @@ SETTINGS = {
     "HALO_FORGE_SPEEDUPS": _passed(
         "`off` disables the [optimisations of judging](../internals/judging.md), of streams and of "
         "[llama.cpp's sampling](../internals/engines.md#local-engines). Results stay the same, but take longer. "
-        "`no-resident-javac`, `no-direct-go` and [`no-known-hashes`](engines.md#loading-and-hangs) disable one each, "
-        "and a comma joins them. `off` and `no-native` also ignore llama.cpp's "
+        "`no-resident-javac`, `no-direct-go`, `no-known-passes` and [`no-known-hashes`](engines.md#loading-and-hangs) "
+        "disable one each, and a comma joins them. `off` and `no-native` also ignore llama.cpp's "
         "[build for this CPU](engines.md#a-faster-build-for-your-cpu), whose texts differ."
     ),
     "HALO_FORGE_WHOLE_COMPLETIONS": _passed("`1` lets a completion continue after its function's closing brace."),

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from importlib.util import find_spec
 
+TRAINING_PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
+
 
 def not_installed(packages: Iterable[str]) -> list[str]:
     """The names in `packages` that are not installed. Nothing is imported."""

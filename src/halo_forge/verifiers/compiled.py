@@ -21,6 +21,7 @@ from itertools import chain
 from pathlib import Path
 
 from halo_forge._util.image_parts import parts_with, require_parts
+from halo_forge._util.processes.closing import on_failure
 from halo_forge._util.verbose import show_once
 from halo_forge.advice import say
 from halo_forge.answers.extract import Refusal, extract_program, shorter_programs
@@ -56,6 +57,7 @@ from halo_forge.verifiers.headers import (
 from halo_forge.verifiers.health import ToolchainHealth
 from halo_forge.verifiers.joining import REPORT, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.libraries import check_javatuples
+from halo_forge.verifiers.known_passes import forget_pass
 from halo_forge.verifiers.loading import require_loadable
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.shortcuts import repeated_errors
@@ -138,7 +140,7 @@ class CompiledVerifier:
             if spec.shortcut is not None:
                 self._shortcuts.setdefault(language, spec.shortcut(self.context))
             self._require_working(spec)
-            self_test = partial(self._verify, *self_test_of(spec))
+            self_test = partial(self._self_test, spec)
             self._health[language] = ToolchainHealth(spec.compiler, toolchain.programs.values(), self_test)
 
             cache = HeaderCache.of(toolchain, self._compile_command(toolchain, spec.names_for(""), {}), self.context)
@@ -147,9 +149,16 @@ class CompiledVerifier:
             versions |= toolchain.versions
         return versions
 
+    def _self_test(self, spec: CompiledLanguage) -> Verdict:
+        with on_failure(partial(forget_pass, spec)):
+            verdict = self._verify(*self_test_of(spec))
+        if not verdict.passed:
+            forget_pass(spec)
+        return verdict
+
     def _require_working(self, spec: CompiledLanguage) -> None:
         with convert_errors(JudgeError, to=ToolchainError, prefix=f"{spec.compiler} does not work in the sandbox"):
-            verdict = self._verify(*self_test_of(spec))
+            verdict = self._self_test(spec)
         if not verdict.passed:
             flags = self.context.compile_flags
             if flags is None:

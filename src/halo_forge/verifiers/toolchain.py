@@ -167,6 +167,7 @@ class Toolchain:
         tools: the path that starts each tool in the sandbox.
         programs: the files that do the tools' work, which may be behind those paths.
         read_only: the host's paths that the tools need.
+        parts: all files and directories of the tools, also those that every sandbox shows.
         launchers: the scripts of the tools that need further arguments or variables.
         warm: the directory of files that were built in advance, see `CompiledLanguage.warm`.
         cached: the cache's directories that the compiler needs: the one with `warm`, then those of a test framework.
@@ -177,6 +178,7 @@ class Toolchain:
     programs: Mapping[str, Path]
     versions: Mapping[str, str]
     read_only: tuple[Path, ...]
+    parts: tuple[Path, ...] = ()
     launchers: tuple[Launchers, ...] = ()
     warm: Path = NO_DIRECTORY
     cached: tuple[ToolchainFiles, ...] = ()
@@ -193,10 +195,11 @@ class Toolchain:
                 if found.launcher != found.program
             }
 
+        configuration = configuration_directories(spec)
         read_only = (
             *(path for found in installed.values() for path in found.read_only),
             *(own.directory for own in launchers.values()),
-            *configuration_directories(spec),
+            *configuration,
             *spec.compile_directories,
         )
         return cls(
@@ -205,6 +208,7 @@ class Toolchain:
             programs=programs,
             versions={name: found.version for name, found in installed.items()},
             read_only=tuple(dict.fromkeys(read_only)),
+            parts=(*(path for found in installed.values() for path in found.parts), *configuration),
             launchers=tuple(launchers.values()),
         )
 

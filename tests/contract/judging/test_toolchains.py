@@ -7,20 +7,26 @@ import re
 import shutil
 import subprocess
 import tempfile
+import time
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 import halo_forge as hf
+from halo_forge._util.caching.cache import part_directory
+from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.tasks.registry import Tasks
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import Project, Tree
+from halo_forge.verifiers import known_passes
 from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.registry import check_verifier
 from halo_forge.verifiers.tools.shell import command_names
 from halo_forge.verifiers.verdict import judge
 from support.system.machine import require_sandbox
@@ -158,6 +164,71 @@ def test_a_program_sees_no_more_of_the_machine_than_its_toolchain(home: Home, ea
     with hf.Workspace(sandbox=each_sandbox) as workspace:
         assert workspace.run("echo MARK | gcc -E -P -").stdout == b"7\n"
         assert workspace.run(f"cat {' '.join(secrets)}").stdout == b""
+
+
+def is_remembered(sandbox: Sandbox, name: str = "gcc", language: Language = Language.C) -> bool:
+    """Check a toolchain as `doctor` does."""
+    versions, remembered = check_verifier(name, language, JudgeContext(sandbox, Limits()))
+    assert name in versions[name]
+    return remembered
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda home: (home.path / "gcc/include/mark.h").unlink(),
+        lambda home: home.script("tools/inner", f'exec {home.machines_gcc} -include absent.h "$@"'),
+    ],
+    ids=["a-deleted-header", "another-choice-of-a-version-manager"],
+)
+def test_doctor_tests_a_changed_toolchain_again_and_remembers_no_failure(
+    damage: Callable[[Home], None], home: Home, sandbox: Sandbox
+) -> None:
+    home.install_gcc()
+    behind_a_link_and_two_scripts(home)
+    assert [is_remembered(sandbox), is_remembered(sandbox)] == [False, True]
+
+    damage(home)
+    with pytest.raises(ToolchainError, match="fails on a small correct program"):
+        is_remembered(sandbox)
+    assert not any(part_directory(known_passes.CACHE_PART).iterdir())
+
+
+def test_doctor_does_not_contradict_a_judge_whose_self_test_has_failed(home: Home, sandbox: Sandbox) -> None:
+    home.install_gcc()
+    behind_a_script(home)
+    assert [is_remembered(sandbox), is_remembered(sandbox)] == [False, True]
+
+    home.write("gcc/include/mark.h", "#error broken\n")  # this changes no directory
+    with pytest.raises(ToolchainError):
+        tasks_for(sandbox)
+    with pytest.raises(ToolchainError):
+        is_remembered(sandbox)
+
+
+@pytest.mark.quick
+@pytest.mark.usefixtures("home")
+@pytest.mark.parametrize("change", ["sandbox", "halo-forge", "an-hour", "switch", "damaged-file"])
+def test_a_remembered_pass_counts_only_as_long_as_nothing_changes(
+    change: str, sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    check = partial(is_remembered, name="bash", language=Language.BASH)
+    assert [check(sandbox), check(sandbox)] == [False, True]
+
+    with ExitStack() as stack:
+        match change:
+            case "sandbox":
+                sandbox = stack.enter_context(closing(open_sandbox(unsafe=True)))
+            case "halo-forge":
+                *others, (path, changed_at) = known_passes._own_files()
+                monkeypatch.setattr(known_passes, "_own_files", lambda: [*others, (path, changed_at + 1)])
+            case "an-hour":
+                monkeypatch.setattr(time, "time", partial(float, time.time() + 3600))
+            case "switch":
+                monkeypatch.setenv("HALO_FORGE_SPEEDUPS", "no-known-passes")
+            case "damaged-file":
+                next(part_directory(known_passes.CACHE_PART).iterdir()).write_text("{")
+        assert not check(sandbox)
 
 
 def test_a_launcher_that_was_deleted_is_written_again(home: Home, sandbox: Sandbox) -> None:

@@ -52,6 +52,7 @@ PARTS: Mapping[str, CachePart] = {
     "dependencies": CachePart("packages of projects"),
     "headers": CachePart("precompiled headers", "the oldest above 2 GiB"),
     "toolchains": CachePart("what compilers need for every program, and links to your tools"),
+    "self-tests": CachePart("which toolchains have passed doctor's test in the last hour"),
     "checkers": CachePart("compiled checkers and interactors", "the oldest above 1 GiB"),
     "testlib": CachePart("the header testlib.h"),
     "references": CachePart("which references have passed or failed"),

@@ -16,9 +16,7 @@ from rich.text import Text
 from halo_forge import __version__
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 from halo_forge.cli.commands.tools import DoctorOptions
-from halo_forge.cli.handlers.doctor_cluster import run_cluster_doctor
 from halo_forge.cli.handlers.doctor_engines import DoctorLine, engine_lines
-from halo_forge.cli.handlers.models import print_local_models
 from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.errors import SandboxError, ToolchainError, UserError
@@ -30,12 +28,12 @@ from halo_forge.report.terminal.result import plain_table
 from halo_forge.sandbox.bubblewrap import BUNDLED_PACKAGE
 from halo_forge.sandbox.registry import FairSandbox, sandbox_advice
 from halo_forge.tasks.dependencies import store
-from halo_forge.tasks.registry import open_verifier
 from halo_forge.types.languages import Language
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.config import JudgeConfig
+from halo_forge.verifiers.known_passes import CACHE_PART
 from halo_forge.verifiers.names import verifier_names
-from halo_forge.verifiers.registry import AUTO, CUSTOM, DEFAULT_JUDGES
+from halo_forge.verifiers.registry import AUTO, CUSTOM, DEFAULT_JUDGES, check_verifier, open_program_verifier
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")  # 12.2.0, or 21
 _MIN_LABEL_WIDTH = len("engine transformers")
@@ -51,19 +49,29 @@ class VerifierCheck:
     language: str  # empty if the verifier could not be opened
     tools: tuple[str, ...] = ()  # their version strings; empty if it does not work
     error: str | None = None  # why it does not work
+    is_remembered: bool = False  # whether it has passed earlier, and was not tested again
 
 
 def list_verifiers(_: Options) -> None:
     """Print a line for each verifier and language, as soon as it has been tried."""
     widths = (max(map(len, verifier_names())), max(map(len, Language)), len("works"))
+    is_any_remembered = False
     with open_judge(JudgeConfig()) as local_judge:
         _print_row(widths, *(Text(title, "dim") for title in ("verifier", "language", "works", "tools")))
         for check in _check_verifiers(local_judge.context, order=lambda check: check.verifier):
             tools = ", ".join(check.tools) if check.error is None else check.error
             _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
+            is_any_remembered |= check.is_remembered
         judges = sorted(DEFAULT_JUDGES.items())
         _print_row(widths, CUSTOM, "any", "", "the problem's own 'command' (see halo-forge manual tests)")
         _print_row(widths, AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
+    if is_any_remembered:
+        _print_how_to_test_again()
+
+
+def _print_how_to_test_again() -> None:
+    out().print("\nTools that have passed in the last hour, and are unchanged, were not tested again.", style="dim")
+    out().print(f"To test them, first run: {program()} cache --clear {CACHE_PART}", style="dim", soft_wrap=True)
 
 
 def _print_row(widths: Sequence[int], *cells: str | Text) -> None:
@@ -89,7 +97,9 @@ def _check_verifiers(
         if name in (AUTO, CUSTOM):  # they delegate to other verifiers or to the user's commands
             continue
         try:
-            checks += [VerifierCheck(name, language) for language in sorted(open_verifier(name, context).languages)]
+            checks += [
+                VerifierCheck(name, language) for language in sorted(open_program_verifier(name, context).languages)
+            ]
         except ToolchainError as fault:  # only plug-ins fail here
             checks.append(VerifierCheck(name, language="", error=str(fault)))
     with ThreadPoolExecutor(default_workers()) as pool:
@@ -100,10 +110,10 @@ def _run_check(check: VerifierCheck, context: JudgeContext) -> VerifierCheck:
     if check.error is not None:
         return check
     try:
-        tools = open_verifier(check.verifier, context).prepare(frozenset({Language(check.language)}))
+        tools, is_remembered = check_verifier(check.verifier, Language(check.language), context)
     except ToolchainError as error:
         return replace(check, error=error.fault)
-    return replace(check, tools=tuple(tools.values()))
+    return replace(check, tools=tuple(tools.values()), is_remembered=is_remembered)
 
 
 def run_doctor(options: DoctorOptions) -> int:
@@ -111,11 +121,15 @@ def run_doctor(options: DoctorOptions) -> int:
     if options.cluster is not None and options.gpu:
         raise UserError("--gpu tests this machine, and --cluster others; give one of them")
     if options.cluster is not None:
+        from halo_forge.cli.handlers.doctor_cluster import run_cluster_doctor  # slow to import
+
         return run_cluster_doctor(options.cluster)
     if options.gpu:
         from halo_forge.cli.handlers.doctor_gpu import run_self_test  # slow to import, because of numpy and gguf
 
         return run_self_test()
+    from halo_forge.cli.handlers.models import print_local_models  # slow to import, and `list_verifiers` needs none
+
     out().print(f"halo-forge {__version__}, Python {platform.python_version()}, {default_workers()} CPUs\n")
     printed_lines: list[DoctorLine] = []
     sandbox: FairSandbox | None = None
@@ -143,6 +157,8 @@ def run_doctor(options: DoctorOptions) -> int:
             show(_language_lines(local_judge.context))
     if dependencies := store.installed():
         show([DoctorLine("dependencies", f"{len(dependencies)} prepared, in {store.root()}")])
+    if any(line.is_remembered for line in printed_lines):
+        _print_how_to_test_again()
     if sandbox is not None and sandbox.gaps:
         _print_gaps(sandbox)
     _print_fixes(printed_lines, has_sandbox=sandbox is not None)
@@ -207,7 +223,8 @@ def _quick_ones_first(check: VerifierCheck) -> tuple[bool, bool, str]:
 def _language_line(language: str, checks: Sequence[VerifierCheck], default: str) -> DoctorLine:
     """The line for a language with its working verifiers. If none works, the `default` one's error is the advice."""
     if working := [check for check in checks if check.error is None]:
-        return DoctorLine(language, ", ".join(f"{check.verifier} {_short_version(check.tools)}" for check in working))
+        detail = ", ".join(f"{check.verifier} {_short_version(check.tools)}" for check in working)
+        return DoctorLine(language, detail, is_remembered=any(check.is_remembered for check in working))
     return DoctorLine(language, "", works=False, fix=next(check.error for check in checks if check.verifier == default))
 
 

@@ -12,9 +12,8 @@ from halo_forge.models.hardware.gpu import MachineGpu, TorchStatus, Vendor, mach
 from halo_forge.models.hardware.gpu_advice import MANUAL, install_extra, install_xllamacpp, torch_remedy
 from halo_forge.models.llamacpp import library, native, program
 from halo_forge.models.llamacpp.build import Build
-from halo_forge.models.packages import not_installed
+from halo_forge.models.packages import TRAINING_PACKAGES, not_installed
 from halo_forge.models.registry import EXTRAS, missing_packages_for
-from halo_forge.training.raft.phases import missing_packages
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +25,7 @@ class DoctorLine:
     works: bool = True
     fix: str | None = None  # how to fix it, or how to make it use the GPU
     tip: str | None = None  # how to make it faster
+    is_remembered: bool = False  # whether it rests on a test of an earlier command
 
 
 def engine_lines() -> Iterator[DoctorLine]:
@@ -40,7 +40,7 @@ def engine_lines() -> Iterator[DoctorLine]:
     extras = [
         (f"engine {engine}", engine, packages[0], missing_packages_for(engine)) for engine, packages in EXTRAS.items()
     ]
-    for label, extra, package, missing in [*extras, ("training", "train", "trl", missing_packages())]:
+    for label, extra, package, missing in [*extras, ("training", "train", "trl", not_installed(TRAINING_PACKAGES))]:
         if missing:
             is_useful = gpu is None or extra != "openvino"  # we run OpenVINO only on the CPU
             yield DoctorLine(label, "not installed", works=False, fix=install_extra(extra, gpu) if is_useful else None)

@@ -30,7 +30,7 @@ from halo_forge.errors import (
 )
 from halo_forge.models.engine_reuse import Lengths
 from halo_forge.models.hardware.gpu_advice import require_training_packages, shared_memory_advice
-from halo_forge.models.packages import not_installed
+from halo_forge.models.packages import TRAINING_PACKAGES, not_installed
 from halo_forge.models.prompts.prompt_style import record_style
 from halo_forge.models.prompts.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.registry import as_model_name
@@ -73,16 +73,14 @@ from halo_forge.training.teacher import TEACHER, Teacher, asked_with
 from halo_forge.types import Feedback, JSONObject, PromptStyle
 from halo_forge.types.events import Counted, Event, Listener, Note, NoteKind, Waiting, waiting, with_wording
 
-PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
-
 
 def missing_packages() -> list[str]:
-    return not_installed(PACKAGES)
+    return not_installed(TRAINING_PACKAGES)
 
 
 def check_installed() -> None:
     """Raise `ModelError` if a package that training needs is missing."""
-    require_training_packages(PACKAGES, "training needs")
+    require_training_packages(TRAINING_PACKAGES, "training needs")
 
 
 def _measure_training(path: Path) -> AbstractContextManager[None]:

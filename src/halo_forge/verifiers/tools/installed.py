@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -53,6 +54,7 @@ class InstalledTool:
         read_only: the paths that the sandbox has to show for it.
         runtime: the directories of the libraries that the programs of a compiler load.
         printed_version: its output for `Tool.version`, if finding it has shown that.
+        parts: all its files and directories, also those that every sandbox shows.
     """
 
     tool: Tool
@@ -62,6 +64,7 @@ class InstalledTool:
     read_only: tuple[Path, ...]
     runtime: tuple[Path, ...] = ()
     printed_version: str | None = field(default=None, repr=False)
+    parts: tuple[Path, ...] = field(default=(), repr=False)
 
     @functools.cached_property
     def version(self) -> str:
@@ -91,13 +94,24 @@ def find_command(tool: Tool) -> Path:
 
 def find_tool(tool: Tool) -> InstalledTool:
     """Find a tool and its parts. Raises `ToolchainError` if it is missing, or can't be shown in the sandbox."""
+    command, launch, printed_version = find_launch(tool)
+    with _errors_of(command):
+        return with_parts(tool, command, launch, printed_version)
+
+
+def find_launch(tool: Tool) -> tuple[Path, Launch, str | None]:
+    """A tool's command, what that starts, and its output for `Tool.version` if it had to be run to find that out."""
     command = find_command(tool)
-    with convert_errors(OSError, subprocess.SubprocessError, to=ToolchainError, prefix=f"{command} does not work"):
+    with _errors_of(command):
         if tool.is_script:
-            return with_parts(tool, command, Launch(command.resolve()))
+            return command, Launch(command.resolve()), None
         if _is_no_launcher(command):
-            return with_parts(tool, command, Launch(command))
-        return with_parts(tool, command, *observe(command, tool.version))
+            return command, Launch(command), None
+        return command, *observe(command, tool.version)
+
+
+def _errors_of(command: Path) -> AbstractContextManager[None]:
+    return convert_errors(OSError, subprocess.SubprocessError, to=ToolchainError, prefix=f"{command} does not work")
 
 
 def _is_no_launcher(command: Path) -> bool:
@@ -117,5 +131,7 @@ def with_parts(tool: Tool, command: Path, launch: Launch, printed_version: str |
     env = dict(stated.env)
     if libraries.search_path:
         env["LD_LIBRARY_PATH"] = ":".join(libraries.search_path)
-    read_only = parts.mounts_for(command, (*paths, *libraries.directories))
-    return InstalledTool(tool, command, program, launcher_of(launch, env), read_only, stated.runtime, printed_version)
+    needed = (*paths, *libraries.directories)
+    launcher, read_only = launcher_of(launch, env), parts.mounts_for(command, needed)
+    all_parts = (command, *needed)
+    return InstalledTool(tool, command, program, launcher, read_only, stated.runtime, printed_version, all_parts)
