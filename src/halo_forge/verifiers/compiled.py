@@ -530,8 +530,6 @@ class CompiledVerifier:
         if toolchain.spec.language is not Language.CPP or not repeated_errors.is_worth_checking(self._first_errors):
             return False
         with cache.lease(repeated_errors.WHOLE_LIBRARY) as directory:
-            if directory is None:
-                return False
             check = replace(command, argv=(*command.argv, *repeated_errors.CHECK_ARGS))
             errors = self.context.run(_with_header(check, directory)).stderr.decode(errors="replace")
         return repeated_errors.start_alike(self._first_errors, errors)

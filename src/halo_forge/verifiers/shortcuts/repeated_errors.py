@@ -3,7 +3,8 @@
 Nearly all of that compile's time goes into reading headers, and few answers have the same ones. So the source is only
 checked, up to its first error, after one precompiled header with the whole library. Those further headers could cause
 an error, so one counts only if the first try had it too, in the same place and in the same words. Any other result
-proves nothing, and the source is then compiled as usual.
+proves nothing, and the source is then compiled as usual. Until that header is built, the check runs without it, which
+still saves the templates that g++ instantiates at the end of a source.
 """
 
 from __future__ import annotations
