@@ -105,7 +105,7 @@ def _setting(spec: CompiledLanguage, sandbox: Sandbox) -> str | None:
 @functools.cache  # they are the ones that this process has loaded
 def _own_files() -> list[tuple[str, int]]:
     files: list[str] = []
-    for directory, subdirectories, names in os.walk(*halo_forge.__path__):
+    for directory, subdirectories, names in os.walk(Path(halo_forge.__file__).parent):
         subdirectories[:] = [name for name in subdirectories if name != "__pycache__"]
         files += (os.path.join(directory, name) for name in names)
     return sorted(_existing_change_times(files))
