@@ -2,6 +2,8 @@
 
 It is a pure function of the model's sizes, the cards and main memory. Its estimates never stop a model that is on this
 machine: the trial and the restarts of `halo_forge.training.micro_batches` show what really fits.
+
+With FSDP2, only the frozen layers are sharded. Each card still holds the embeddings, the output layer and the adapter.
 """
 
 from __future__ import annotations
@@ -153,7 +155,6 @@ def _remedies(memory: TrainingMemory, machine: Machine, ranks: int, length: int)
         longest = _memory_on(count, memory.shape, machine, settings, length).longest_example()
         return [say("with ", option, f", about {longest:,} tokens fit")] if longest > memory.longest_example() else []
 
-    alone = effect(say(f"[[--train-gpus {cards}]]"), cards, memory.settings) + effect(
-        say("[[--load-in-4bit]]"), ranks, in_4_bits
-    )
-    return alone or effect(say(f"[[--train-gpus {cards}]] [[--load-in-4bit]]"), cards, in_4_bits)
+    more_cards, quantised = say(f"[[--train-gpus {cards}]]"), say("[[--load-in-4bit]]")
+    alone = effect(more_cards, cards, memory.settings) + effect(quantised, ranks, in_4_bits)
+    return alone or effect(say(more_cards, " ", quantised), cards, in_4_bits)
