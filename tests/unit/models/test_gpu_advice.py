@@ -93,7 +93,9 @@ def test_one_line_serves_sampling_and_training(
 
 def test_doctor_gives_torchs_own_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(doctor_engines, "machine_gpu", lambda: STRIX_HALO)
-    monkeypatch.setattr(doctor_engines, "not_installed", lambda packages: [])
+    monkeypatch.setattr(
+        doctor_engines, "not_installed", lambda packages: [name for name in packages if name != "torch"]
+    )
     monkeypatch.setattr(doctor_engines, "try_torch_in_child", lambda: PYPI_TORCH)
     lines = {line.label: line for line in doctor_engines.engine_lines()}
     assert lines["gpu"].detail == "an AMD GPU (gfx1151)"
