@@ -35,7 +35,7 @@ from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.training.examples.conversations import shows_tools
 from halo_forge.training.raft.gguf_export import Exporter
 from halo_forge.training.raft.plan import Plan
-from halo_forge.training.raft.resume import StoredDefaults
+from halo_forge.training.raft.plan_record import PlanRecord
 from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 from halo_forge.types.events import ignore
@@ -43,11 +43,11 @@ from halo_forge.types.events import ignore
 _GGUF_FILE_TYPE = "f16"
 
 
-def with_default_agent[Spec: RaftSettings](spec: Spec, split: Split, stored: StoredDefaults | None) -> Spec:
+def with_default_agent[Spec: RaftSettings](spec: Spec, split: Split, stored: PlanRecord | None) -> Spec:
     """Turn on ``--agent`` if the problems need an agent, unless a stored run without an agent is being resumed."""
     if spec.agent is not None or not any(problem.needs_agent for problem in (*split.train, *split.dev, *split.test)):
         return spec
-    return spec.as_agent() if stored is None or stored.is_agent else spec
+    return spec.as_agent() if stored is None or stored.settings.agent else spec
 
 
 def solver_of(plan: Plan) -> Solver:
@@ -73,11 +73,9 @@ def student_sampling(plan: Plan) -> SamplingSettings:
 def _advice_without_tools(plan: Plan) -> str:
     if plan.settings.agent_program is not None:
         return say("give an [[--agent-program]] that calls no tools")
-    return (
-        say("give an [[--agent-config]] for the format text")
-        if plan.settings.agent_config
-        else say("add [[--agent-format text]]")
-    )
+    if plan.settings.agent_config:
+        return say("give an [[--agent-config]] for the format text")
+    return say("add [[--agent-format text]]")
 
 
 def check_engines(plan: Plan) -> None:
@@ -99,8 +97,8 @@ def check_engines(plan: Plan) -> None:
         why = "the model is trained with its own template"
         raise UserError(f"[[--engine-option chat_template]]: {why}; save it {OWN_TEMPLATE}")
     if teachers_engine in EXTRAS:  # the engines that load Hugging Face checkpoints
-        advice = say("give a GGUF file or a server, or ", alternative)
-        raise ModelError(f"[[--teacher]]: engine {teachers_engine} has no tool calls; ", advice)
+        why = f"engine {teachers_engine} has no tool calls"
+        raise ModelError(f"[[--teacher]]: {why}; give a GGUF file or a server, or ", alternative)
 
 
 def check_tool_calling(plan: Plan, tokenizer: PromptTokenizer) -> None:
