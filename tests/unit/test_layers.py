@@ -32,7 +32,7 @@ def among(loaded: set[str], names: str) -> set[str]:
 @pytest.mark.parametrize(
     ("command", "needless"),
     [
-        ("manual costs", "numpy rich .types .store .problems .results"),
+        ("manual results", "numpy rich .types .store .problems .results"),
         ("cache", "numpy .types .store .problems .results"),
         ("data list", "numpy .results .comparison .sandbox.registry"),
         ("benchmark report a.json", "markdown_it .sandbox.registry"),

@@ -3,7 +3,7 @@
 The child isolates the caller from the run's side effects: it becomes a subreaper, starts threads, installs signal
 handlers and holds the model's memory. Messages are pickled, because both sides are the same program.
 
-Within `forking_children`, one process imports the modules, and each task runs in a fresh fork of it.
+Within `forking_children`, one process imports the modules, and each task without a local model runs in a fork of it.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from halo_forge._util.speedups import speedups_enabled
 from halo_forge.advice import with_advice_of
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
+from halo_forge.models.registry import is_served
 from halo_forge.results.schema import Result
 from halo_forge.runs.fields import Settings
 from halo_forge.runs.spec import RunSpec
@@ -83,8 +84,10 @@ def call_in_child(task: str, argument: object, listener: Listener, cancel: threa
         RunKilled: the process ended without a result. Finished work is kept.
     """
     if (forking := _forking_process.get()) is not None:
-        with _calls_go_to(None):  # a listener or a model function may start a run of its own
-            return forking.call_in_fork(task, argument, listener, cancel)
+        if not isinstance(argument, RunSpec) or is_served(str(argument.model), argument.engine):
+            with _calls_go_to(None):  # a listener may start a run of its own
+                return forking.call_in_fork(task, argument, listener, cancel)
+        forking.close()  # a local model may need its memory, and a fork's modules would count towards the model's
     with TaskProcess(task) as process:
         return process.call(argument, listener, cancel)
 

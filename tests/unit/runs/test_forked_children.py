@@ -14,6 +14,7 @@ import pytest
 
 from halo_forge.errors import Cancelled, RunKilled, UserError
 from halo_forge.runs.child import call_in_child, forking_children
+from halo_forge.runs.spec import RunSpec
 from halo_forge.types.events import Listener, ignore
 
 pytestmark = pytest.mark.extended
@@ -27,7 +28,7 @@ calls = []
 
 def perform(statement, listener, cancel):
     calls.append(statement)
-    exec(statement)
+    exec(statement if isinstance(statement, str) else '')
     return len(calls), os.getpid(), os.getppid()
 """
 
@@ -43,7 +44,7 @@ def task(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     assert set(psutil.Process().children(recursive=True)) <= before
 
 
-def perform(statement: str = "", listener: Listener = ignore, cancel: threading.Event | None = None) -> Any:
+def perform(statement: str | RunSpec = "", listener: Listener = ignore, cancel: threading.Event | None = None) -> Any:
     return call_in_child("forked_task:perform", statement, listener, cancel or threading.Event())
 
 
@@ -91,3 +92,11 @@ def test_a_listener_may_make_a_call_of_its_own() -> None:
     inner: list[Any] = []
     assert perform("listener(Note('started'))", lambda _: inner.append(perform()))[0] == 1
     assert [(calls, parent) for calls, _, parent in inner] == [(1, os.getpid())]
+
+
+@forking_children()
+def test_a_local_model_gets_a_process_that_shares_no_memory() -> None:
+    forking = perform(RunSpec(model="http://127.0.0.1:8080/v1", prompts="demo"))[2]
+    assert forking != os.getpid()
+    assert perform(RunSpec(model="smollm2-135m", prompts="demo"))[2] == os.getpid()
+    assert not psutil.pid_exists(forking)
