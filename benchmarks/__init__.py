@@ -1,4 +1,4 @@
-"""Scripts that measure halo-forge itself. Run one from the root of the clone: ``python -m benchmarks.judging.cpp``."""
+"""Scripts that measure halo-forge itself. Run one from the root of the clone: ``python -m benchmarks.speed.table``."""
 
 import sys
 from pathlib import Path
