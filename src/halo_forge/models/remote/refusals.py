@@ -41,7 +41,7 @@ class RefusalTest:
 
     def start_over(self) -> None:
         """Forget the failures so far, because the request has changed."""
-        self._failures: list[Failure] = []
+        self._failures: tuple[Failure, ...] = ()  # a copy of the test does not share later ones
         self._answered_controls = 0  # in a row
 
     async def record_failure(self, failure: Failure) -> None:
@@ -51,7 +51,7 @@ class RefusalTest:
             return
         if self._is_proven(failure):
             raise Refused(failure)
-        self._failures.append(failure)
+        self._failures += (failure,)
         if len(self._failures) >= _FAILURES_BEFORE_CONTROL:
             self._answered_controls = self._answered_controls + 1 if await self._send_control() else 0
 

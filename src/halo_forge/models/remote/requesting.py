@@ -12,6 +12,7 @@ import logging
 import math
 import secrets
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass, replace
 from functools import partial
 from http import HTTPStatus
@@ -72,6 +73,7 @@ class Budget:
 
     attempts: int
     last_failure: str = ""
+    interrupted_test: RefusalTest | None = None  # a new draw resumes it, because too few attempts are left for another
     has_broken_off: bool = False
 
 
@@ -298,7 +300,8 @@ class Requester:
     ) -> tuple[RequestFormat, list[Choice]]:
         """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
         backoff = self._sender(self.format).backoff(request)
-        attempts = _Attempts(request, budget, backoff, self._refusal_test(request), self.format)
+        test, budget.interrupted_test = copy(budget.interrupted_test) or self._refusal_test(request), None
+        attempts = _Attempts(request, budget, backoff, test, self.format)
         while budget.attempts > 0:
             had_broken_off, attempts.unfinished = budget.has_broken_off, ()
             async with self._throttle.slot(alone=attempts.breaks >= _BREAKS_BEFORE_ALONE) as is_alone:
@@ -319,7 +322,7 @@ class Requester:
                 self._keep_echo(attempts.echo)
                 return attempts.fmt, [replace(choice, concurrency=attempts.concurrency) for choice in choices]
             if keeper is not None and (kept := await self._kept(attempts.unfinished, keeper)):
-                budget.has_broken_off = had_broken_off
+                budget.has_broken_off, budget.interrupted_test = had_broken_off, attempts.test
                 raise Interrupted(kept)
         raise NoAnswer(f"no attempt gave a whole answer: {budget.last_failure}")
 
