@@ -25,11 +25,9 @@ def main() -> None:
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, _exit_immediately)
     _open_standard_streams()
-    from halo_forge._util.processes.exiting import skip_collection_at_exit
     from halo_forge._util.processes.signals import stop_at_hangup
 
     stop_at_hangup()
-    skip_collection_at_exit()
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
 
     _tolerate_unencodable_output()

@@ -61,8 +61,8 @@ SETTINGS = {
     "HALO_FORGE_SPEEDUPS": _passed(
         "`off` disables the [optimisations of judging](../design.md#optimisations), of streams and of "
         "llama.cpp's sampling. Results stay the same, but take longer. "
-        "`no-resident-javac`, `no-direct-go`, `no-known-passes`, `no-known-hashes`, `no-forked-runs` and "
-        "`no-quick-exit` disable one each, and a comma joins them. `off` and `no-native` also ignore llama.cpp's "
+        "`no-resident-javac`, `no-direct-go`, `no-known-passes`, `no-known-hashes` and `no-forked-runs` "
+        "disable one each, and a comma joins them. `off` and `no-native` also ignore llama.cpp's "
         "[build for this CPU](engines.md#a-faster-build-for-your-cpu), whose texts differ."
     ),
     "HALO_FORGE_WHOLE_COMPLETIONS": _passed("`1` lets a completion continue after its function's closing brace."),

@@ -16,7 +16,6 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from multiprocessing.connection import Connection
 
-from halo_forge._util.processes.exiting import skip_collection_at_exit
 from halo_forge.errors import Cancelled, HaloForgeError
 from halo_forge.judge.client import Answer, default_workers
 from halo_forge.judge.helpers import HelpedVerifier
@@ -108,5 +107,4 @@ def serve(connection: Connection) -> None:
 
 
 if __name__ == "__main__":
-    skip_collection_at_exit()
     serve(Connection(int(sys.argv[1])))

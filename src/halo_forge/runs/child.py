@@ -28,7 +28,6 @@ from typing import Any
 
 from halo_forge._util.processes.child import Child
 from halo_forge._util.processes.closing import Closeable, on_failure
-from halo_forge._util.processes.exiting import skip_collection_at_exit
 from halo_forge._util.processes.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge._util.processes.signals import stop_signals
 from halo_forge._util.speedups import speedups_enabled
@@ -346,7 +345,6 @@ def _end_with(status: int) -> None:
 
 
 if __name__ == "__main__":
-    skip_collection_at_exit()
     if sys.argv[2:]:
         _serve(int(sys.argv[1]), sys.argv[2])
     else:

@@ -9,9 +9,10 @@ import pytest
 
 import halo_forge
 from halo_forge.cli.commands.tools import ManualOptions
-from halo_forge.cli.handlers.manual import FORMER_PAGES, pages_in, run_manual
+from halo_forge.cli.handlers.manual import pages_in, run_manual
 from halo_forge.cli.manual_pages import search, sections_of, without_marks
 from halo_forge.errors import UserError
+from halo_forge.legacy.manual import FORMER_PAGES
 
 SOURCE = Path(halo_forge.__file__).parent
 DOCS = Path(__file__).parents[3] / "docs"

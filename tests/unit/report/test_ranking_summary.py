@@ -81,7 +81,7 @@ def test_a_job_without_a_model_takes_the_name_of_its_folder(tmp_path: Path) -> N
 
 
 def test_a_report_that_does_not_fit_in_memory_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(report, "evidences_of", lambda _: bytes(2**60))
+    monkeypatch.setattr("halo_forge.report.html.evidences_of", lambda _: bytes(2**60))
     with pytest.raises(UserError, match="not enough memory"):
         report.render_reports(compare([model("a", 1), model("b", 2)]), None, tmp_path)
 

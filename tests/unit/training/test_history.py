@@ -203,7 +203,7 @@ def test_a_continued_model_of_version_1_1_has_learned_what_earlier_cycles_kept(
     ],
 )
 def test_a_reference_with_backticks_is_learned_in_one_code_block(solution: str, is_program: bool) -> None:
-    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=SamplingSettings())
     answer = as_answer(Problem("p", "Print a fence.", Language.PYTHON, solution=solution), tokenizer)
     assert answer is not None
     assert answer.text == (f"```python\n{solution}\n```" if is_program else solution).replace("\r", "")
@@ -220,28 +220,28 @@ def test_a_reference_with_backticks_is_learned_in_one_code_block(solution: str, 
 )
 @pytest.mark.parametrize(("style", "text"), [(PromptStyle.CHAT, "```python\n%s\n```"), (PromptStyle.COMPLETION, "%s")])
 def test_the_text_around_a_reference_is_not_learned_as_code(solution: str, style: PromptStyle, text: str) -> None:
-    tokenizer: Any = SimpleNamespace(style=style, settings=None)
+    tokenizer: Any = SimpleNamespace(style=style, settings=SamplingSettings())
     code = 'def f():\n    """One ```\n    ~~~\n    """\n    return 1'
     answer = as_answer(Problem("p", "Write f.", Language.PYTHON, solution=solution % code), tokenizer)
     assert (answer and answer.text) == text % code
 
 
 def test_a_chat_model_learns_the_closing_brace_that_a_reference_leaves_to_its_tests() -> None:
-    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=SamplingSettings())
     one = Problem("p", "int f() {\n", Language.CPP, tests="}\nint main() {}", prompt_is_code=True)
     answer = as_answer(replace(one, solution="    return 1;\n", solution_form=SampleForm.COMPLETION), tokenizer)
     assert (answer and answer.text) == "```cpp\nint f() {\n    return 1;\n}\n```"
 
 
 def test_a_base_model_gets_no_reference_in_another_language_than_its_prompt_has() -> None:
-    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=SamplingSettings())
     one = Problem("p", "Do nothing.", Language.PYTHON, solution="```cpp\nint main() {}\n```", any_language=True)
     assert as_answer(one, tokenizer) is None
 
 
 @pytest.mark.parametrize("start", ['FENCE = """\n```\n"""\n', "# ```python\n# f()\n# ```\n"])
 def test_a_reference_that_completes_its_prompt_is_never_taken_for_prose(start: str) -> None:
-    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=None)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.CHAT, settings=SamplingSettings())
     prompt, body = start + "def f():\n", "    return 1\n"
     one = Problem("p", prompt, Language.PYTHON, solution=body, solution_form=SampleForm.COMPLETION)
     answer = as_answer(one, tokenizer)
@@ -255,7 +255,7 @@ def test_a_reference_that_completes_its_prompt_is_never_taken_for_prose(start: s
     [("    return 1\n", "    return 1\n"), ("\n\treturn 1", "\n\treturn 1"), ("\ndef f(): return 1", None)],
 )
 def test_a_reference_that_is_only_the_body_continues_its_prompt(solution: str, text: str | None) -> None:
-    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=SamplingSettings())
     one = Problem("p", "def f():\n", Language.PYTHON, solution=solution, prompt_is_code=True)
     answer = as_answer(one, tokenizer)
     assert (answer and answer.text) == text
@@ -264,7 +264,7 @@ def test_a_reference_that_is_only_the_body_continues_its_prompt(solution: str, t
 @pytest.mark.parametrize("head", ["def f():", 'def f():\n    """One."""', "def f():\n    # One", "def f():\n    y = 2"])
 @pytest.mark.parametrize("end", ["", "\n", "\n    "])
 def test_a_body_fits_wherever_its_prompt_ends(head: str, end: str) -> None:
-    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=SamplingSettings())
     body = "    x = 1\n    return x"
     answer = as_answer(Problem("p", head + end, Language.PYTHON, solution=body, prompt_is_code=True), tokenizer)
     assert answer is not None
@@ -282,7 +282,7 @@ def test_a_body_fits_wherever_its_prompt_ends(head: str, end: str) -> None:
     ],
 )
 def test_a_base_model_learns_the_code_of_a_reference_with_backticks(prompt: str, solution: str, text: str) -> None:
-    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=SamplingSettings())
     one = Problem("p", prompt, Language.PYTHON, solution=solution, prompt_is_code=prompt.startswith("def"))
     answer = as_answer(one, tokenizer)
     assert ("" if answer is None else answer.text.rstrip()) == text
@@ -293,7 +293,7 @@ def test_a_base_model_learns_the_code_of_a_reference_with_backticks(prompt: str,
     "solution", ["def f():\n    return 1\n", "def f():\r\n    return 1\r\n", "\ufeffdef f():\r\n    return 1\r\n"]
 )
 def test_a_reference_may_have_other_line_ends_than_its_prompt(prompt: str, solution: str) -> None:
-    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=None)
+    tokenizer: Any = SimpleNamespace(style=PromptStyle.COMPLETION, settings=SamplingSettings())
     answer = as_answer(Problem("p", prompt, Language.PYTHON, solution=solution, prompt_is_code=True), tokenizer)
     assert (answer and answer.text) == "    return 1\n"
 

@@ -12,39 +12,12 @@ from halo_forge.cli.commands.tools import ManualOptions
 from halo_forge.cli.manual_pages import search, sections_of, without_marks
 from halo_forge.errors import UserError, closest, pluralise, quote
 from halo_forge.host import program
+from halo_forge.legacy.manual import moved_topic
 
 _PACKAGE = Path(halo_forge.__file__).parent
 _PLACES = (_PACKAGE / "docs", _PACKAGE.parents[1] / "docs")  # in a wheel, and in a clone
 _PARTS = {"Guide": "guide/*.md", "Reference": "reference/*.md", "Design": "design.md"}
 _MAX_MATCHES = 15
-
-FORMER_PAGES = {
-    "agent-programs": "agents#agent-programs",
-    "agent-training": "rewards#episodes-for-a-trainer",
-    "checkers": "tests#checkers",
-    "commands": "running",
-    "commits": "from-repo",
-    "costs": "servers#costs",
-    "datasets": "sets#data-sets-for-training",
-    "decide": "compare#sampling-until-the-result-is-clear",
-    "dependencies": "projects#dependencies",
-    "dry-run": "running#see-the-plan-first",
-    "forged-passes": "sandbox#forged-passes",
-    "gpus": "engines#several-gpus",
-    "hardware": "results#memory-and-energy",
-    "infilling": "prompts#fill-in-the-middle",
-    "languages": "verdicts#languages",
-    "polyglot": "sets#aiders-polyglot-set",
-    "protocols": "prompts#protocols-of-other-harnesses",
-    "strengthen": "audit#add-tests",
-    "time-limit": "running#limit-the-time",
-    "token-limits": "running#token-limits",
-    "trackers": "report#experiment-trackers",
-    "view": "report#watch-a-run-in-a-browser",
-    "watching": "report#in-the-terminal",
-    "workspace": "python#workspaces",
-}
-"""Where the topics of earlier versions' pages are now. Stored results and users' notes still name those pages."""
 
 
 def run_manual(options: ManualOptions) -> int:
@@ -57,7 +30,7 @@ def run_manual(options: ManualOptions) -> int:
         _print_list(pages, folder)
         return 0
 
-    name, _, topic = _address_today(options.page).partition("#")
+    name, _, topic = (moved_topic(options.page) or _page_name(options.page)).partition("#")
     if name in pages:
         _print_page(_text_of(name, pages[name], options.page.partition("#")[2], topic))
     else:
@@ -81,13 +54,6 @@ def _text_of(name: str, file: Path, *anchors: str) -> str:
     text = without_marks(file.read_text(encoding="utf-8"))
     sections = sections_of(name, text) if anchors else []
     return next((section.text for anchor in anchors for section in sections if section.anchor == anchor), text)
-
-
-def _address_today(given: str) -> str:
-    """The name of a page, or for a former page the address of its topic."""
-    if Path(given).parent.name == "internals":
-        return "design"
-    return FORMER_PAGES.get(_page_name(given), _page_name(given))
 
 
 def _title_of(file: Path) -> str:

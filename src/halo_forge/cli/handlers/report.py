@@ -169,11 +169,9 @@ def render_reports(
 
 
 def _rendered(comparison: Comparison | Leaderboard, page: Output | None, folder: Path | None) -> dict[Output, bytes]:
+    # These import jinja2 and markdown-it, which a table does without.
     from halo_forge.report.files.figures import figures, is_our_figure
-    from halo_forge.report.html import (  # imports jinja2 and markdown-it, which a table does without
-        evidences_of,
-        to_html,
-    )
+    from halo_forge.report.html import evidences_of, to_html
 
     evidences = evidences_of(comparison)
     reports = {} if page is None else {page: to_html(comparison, evidences)}

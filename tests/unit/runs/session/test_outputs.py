@@ -189,4 +189,4 @@ def test_a_stored_run_is_found_through_a_folder_that_does_not_exist() -> None:
 
 
 def test_the_name_of_a_built_in_set_is_no_input_file() -> None:
-    assert RunSpec(model="scripted:m.jsonl", prompts="demo", only="ids").inputs == ["ids", "m.jsonl"]
+    assert RunSpec(model="scripted:m.jsonl", prompts="demo", only="ids").inputs == ["m.jsonl", "ids"]
