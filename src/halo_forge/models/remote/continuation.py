@@ -205,7 +205,9 @@ class Continuation:
         if said and not is_thinking and _is_taken_for_thinking(rest, thought):
             return None
         if _was_stopped(written):
-            written = _recounted(written, rest)
+            estimate, written = written.n_tokens or 0, _recounted(written, rest)
+            if (written.n_tokens or 0) + SLACK_TOKENS < estimate:  # so the rest was given too low a limit
+                draft = replace(draft, may_be_longer=True)
 
         if is_thinking and (rest.reasoning or rest.think_tokens):  # the server has got a parser since
             thought, said = said.removeprefix(OPEN_THINKING), ""

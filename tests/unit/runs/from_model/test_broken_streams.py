@@ -21,6 +21,7 @@ from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Anomaly, FinishReason, PromptStyle
 from support.runs.running import RIGHT, read_json, read_lines, run
 from support.servers.asking import CODE, HASTY, PROBLEM, ask
+from support.servers.limited import Limited, task
 from support.servers.serving import Act, Body, answer, delta, error, serving, stream
 from support.servers.writer import PROMPT_TOKENS, Writer, prose, tokens_of
 
@@ -116,6 +117,14 @@ def test_text_that_always_makes_the_server_fail_still_counts_against_the_model()
     with serving(failing) as server:
         (sample,) = ask(server)
     assert sample.finish_reason is FinishReason.REFUSED
+
+
+def test_an_answer_that_fits_is_whole_although_its_broken_stream_was_counted_too_high() -> None:
+    rule = Breaking(Limited(thinks=False, continues=True, tokens_per_event=200), events=4)  # its tokens are estimated
+    with serving(rule) as server:
+        (sample,) = ask(server, [replace(PROBLEM, prompt=task(1000))], max_tokens=1040, think_room=None)
+    assert (sample.finish_reason, sample.anomalies) == (FinishReason.STOP, (Anomaly.CONTINUED,))
+    assert sample.text.endswith(RIGHT)
 
 
 def test_each_choice_of_a_broken_request_is_continued() -> None:
