@@ -32,10 +32,11 @@ from benchmarks.speed.clock import TaskClock
 from benchmarks.speed.programs import FUNCTIONS, PLAIN_CPP, cpp_programs
 
 from halo_forge.problems import load_problems
+from halo_forge.sandbox.bubblewrap import find_bwrap
 
 WORKERS = 2
-PLAIN_BWRAP = (
-    "bwrap --unshare-all --die-with-parent --ro-bind /usr /usr --symlink usr/bin /bin --symlink usr/lib /lib "
+BWRAP_OPTIONS = (
+    "--unshare-all --die-with-parent --ro-bind /usr /usr --symlink usr/bin /bin --symlink usr/lib /lib "
     "--symlink usr/lib64 /lib64 --proc /proc --dev /dev --tmpfs /tmp bash -c true"
 )
 HUMAN_EVAL = f"""
@@ -211,8 +212,8 @@ class Table:
         yield Row(f"`report --html` of {self._sized(30)} runs, in {memory}", seconds, "`--help`", floor)
 
     def workspace(self) -> Iterator[Row]:
-        count = self._sized(200)
-        plain = sum(self.plain.seconds(*PLAIN_BWRAP.split()) for _ in range(count)) / count
+        count, command = self._sized(200), (find_bwrap(), *BWRAP_OPTIONS.split())
+        plain = sum(self.plain.seconds(*command) for _ in range(count)) / count
         steps = self._each(Installation.each_call, count, WORKSPACE_STEPS)
         yield Row("`Workspace.run`", steps, "plain bwrap", [plain] * len(steps))
 
