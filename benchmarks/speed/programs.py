@@ -70,7 +70,7 @@ class Function(NamedTuple):
     tests: str
     file: str
     plain_command: str
-    count: int  # enough answers to take a few seconds
+    entry_point: str | None = None
 
 
 FUNCTIONS = {
@@ -81,7 +81,6 @@ FUNCTIONS = {
         "#include <assert.h>\nint main(void) { assert(digits(42) == 2); }\n",
         "main.c",
         "gcc -w -O2 -std=gnu17 -o program main.c -lm && ./program",
-        40,
     ),
     "cpp": Function(
         "C++",
@@ -90,7 +89,6 @@ FUNCTIONS = {
         "#include <cassert>\nint main() { assert(least({4, 2}) == 2); }\n",
         "main.cpp",
         PLAIN_CPP,
-        20,
     ),
     "rust": Function(
         "Rust",
@@ -98,7 +96,6 @@ FUNCTIONS = {
         "fn main() { assert_eq!(least(vec![4, 2]), 2); }\n",
         "main.rs",
         "rustc -o program main.rs && ./program",
-        20,
     ),
     "go": Function(
         "Go",
@@ -107,7 +104,6 @@ FUNCTIONS = {
         'func main() { if least([]int{4, 2}) != 2 { panic("wrong") } }\n',
         "main.go",
         "go build -o program main.go && ./program",
-        20,
     ),
     "csharp": Function(
         "C#",
@@ -115,9 +111,8 @@ FUNCTIONS = {
         "class Tests { static void Main() { System.Diagnostics.Debug.Assert(Solution.Rest(42) == 42); } }\n",
         "main.cs",
         "mcs main.cs && mono main.exe",
-        20,
     ),
     "bash": Function(
-        "Bash", "rest() { echo $(($1 % NUMBER)); }\n", '[ "$(rest 42)" = 42 ]\n', "main.sh", "bash main.sh", 200
+        "Bash", "rest() { echo $(($1 % NUMBER)); }\n", '[ "$(rest 42)" = 42 ]\n', "main.sh", "bash main.sh", "rest"
     ),
 }

@@ -19,9 +19,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+from statistics import fmean
 from typing import NamedTuple
 
 import httpx2
@@ -29,12 +33,14 @@ import psutil
 from benchmarks.machine import measured_on
 from benchmarks.speed.answers import answer, problem, quick_model, write_lines
 from benchmarks.speed.clock import TaskClock
-from benchmarks.speed.programs import FUNCTIONS, PLAIN_CPP, cpp_programs
+from benchmarks.speed.programs import FUNCTIONS, PLAIN_CPP, Function, cpp_programs
 
 from halo_forge.problems import load_problems
 from halo_forge.sandbox.bubblewrap import find_bwrap
 
 WORKERS = 2
+WARM_UP_CALLS = 5  # they start the processes that stand by, and fill the caches
+AFTER_A_CALL_S = 0.03  # the sandbox cleans up, and prepares the next call
 BWRAP_OPTIONS = (
     "--unshare-all --die-with-parent --ro-bind /usr /usr --symlink usr/bin /bin --symlink usr/lib /lib "
     "--symlink usr/lib64 /lib64 --proc /proc --dev /dev --tmpfs /tmp bash -c true"
@@ -54,19 +60,22 @@ FIRST_REWARD = """
 from halo_forge.rewards import compute_score
 compute_score("set", "def f(): return 1", "assert f() == 1")
 """
+# These two make a call for each line of their input, and answer with a line.
 WORKSPACE_STEPS = """
 import sys, halo_forge as hf
 with hf.Workspace({"file": ""}) as workspace:
-    for _ in range(int(sys.argv[1])):
+    for line in sys.stdin:
         assert workspace.run("true").exit_code == 0
+        print(flush=True)
 """
 JUDGE_CALLS = """
-import json, random, sys, halo_forge as hf
+import json, sys, halo_forge as hf
 answer, keys = json.loads(sys.argv[1])
 with hf.Judge() as judge:
-    for number in random.sample(range(100, 10**6), int(sys.argv[2])):
-        verdict = judge(answer.replace("NUMBER", str(number)), **keys)
+    for line in sys.stdin:
+        verdict = judge(answer.replace("NUMBER", line.strip()), **keys)
         assert verdict.passed, verdict.detail
+        print(flush=True)
 """
 PEAK_MEMORY = """
 import resource, subprocess, sys
@@ -130,12 +139,21 @@ class Installation:
     def python(self, program: str, *arguments: object) -> float:
         return self.seconds(self.environment / "bin/python", "-W", "ignore", "-c", program, *arguments)
 
-    def each_call(self, count: int, program: str, *arguments: object) -> float:
-        """One more call of a program whose last argument is the number of its calls, so without its start."""
-        self.python(program, *arguments, count)  # fills the cache
-        first = 1 + count // 4  # these start the processes that stand by
-        few, many = (self.python(program, *arguments, calls) for calls in (first, first + count))
-        return (many - few) / count
+    @contextmanager
+    def calls(self, program: str, *arguments: str) -> Iterator[Callable[[int], float]]:
+        """Start a program that makes calls, and yield the function that times one."""
+        command, pipe = [self.environment / "bin/python", "-c", program, *arguments], subprocess.PIPE
+        with psutil.Popen(command, cwd=self.folder, env=self.variables, stdin=pipe, stdout=pipe, text=True) as caller:
+
+            def call(number: int) -> float:
+                before = self.clock.seconds()
+                print(number, file=caller.stdin, flush=True)
+                if not caller.stdout.readline():
+                    raise SystemExit(f"a call has failed in {self.environment}")
+                time.sleep(AFTER_A_CALL_S)
+                return self.clock.seconds() - before
+
+            yield call
 
     def first_page(self, runs: str) -> float:
         before = self.clock.seconds()
@@ -212,9 +230,8 @@ class Table:
         yield Row(f"`report --html` of {self._sized(30)} runs, in {memory}", seconds, "`--help`", floor)
 
     def workspace(self) -> Iterator[Row]:
-        count, command = self._sized(200), (find_bwrap(), *BWRAP_OPTIONS.split())
-        plain = sum(self.plain.seconds(*command) for _ in range(count)) / count
-        steps = self._each(Installation.each_call, count, WORKSPACE_STEPS)
+        command = (find_bwrap(), *BWRAP_OPTIONS.split())
+        plain, *steps = self._each_call(200, lambda _: self.plain.seconds(*command), WORKSPACE_STEPS)
         yield Row("`Workspace.run`", steps, "plain bwrap", [plain] * len(steps))
 
     def cpp(self) -> Iterator[Row]:
@@ -240,19 +257,9 @@ class Table:
 
     def languages(self) -> Iterator[Row]:
         for language, function in FUNCTIONS.items():
-            count, times = self._sized(function.count), []
-            for number in range(100, 101 + count):
-                source = function.answer.replace("NUMBER", str(number)) + function.tests
-                (self.plain.folder / function.file).write_text(source)
-                times.append(self.plain.seconds("sh", "-c", function.plain_command))
-            plain = sum(times[1:]) / count  # the first fills Go's cache
-
-            keys = {
-                "language": language,
-                "tests": function.tests,
-                "entry_point": "rest" if language == "bash" else None,
-            }
-            seconds = self._each(Installation.each_call, count, JUDGE_CALLS, json.dumps([function.answer, keys]))
+            keys = {"language": language, "tests": function.tests, "entry_point": function.entry_point}
+            arguments = JUDGE_CALLS, json.dumps([function.answer, keys])
+            plain, *seconds = self._each_call(30, partial(self._by_hand, function), *arguments)
             yield Row(f"{function.title} through `Judge()`", seconds, "its toolchain", [plain] * len(seconds), True)
 
     def humaneval(self) -> Iterator[Row]:
@@ -272,6 +279,18 @@ class Table:
 
     def _each(self, measure: Callable[..., float], *arguments: object) -> list[float]:
         return [measure(one, *arguments) for one in self.installations]
+
+    def _each_call(self, count: int, plain: Callable[[int], float], program: str, *arguments: str) -> list[float]:
+        """The mean seconds of a call, for `plain` and then for each installation. They take turns."""
+        with ExitStack() as stack:
+            calls = [plain, *(stack.enter_context(one.calls(program, *arguments)) for one in self.installations)]
+            turns = [[call(100 + turn) for call in calls] for turn in range(WARM_UP_CALLS + self._sized(count))]
+        return [fmean(times) for times in zip(*turns[WARM_UP_CALLS:], strict=True)]
+
+    def _by_hand(self, function: Function, number: int) -> float:
+        source = function.answer.replace("NUMBER", str(number)) + function.tests
+        (self.plain.folder / function.file).write_text(source)
+        return self.plain.seconds("sh", "-c", function.plain_command)
 
     def _score(self, name: str, problems: str, passes: int | None = None) -> list[float]:
         line = f"benchmark score {name}.jsonl -p {problems} -o {name}.json --workers {WORKERS} --fresh"
