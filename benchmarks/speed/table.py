@@ -25,7 +25,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from statistics import fmean
+from statistics import fmean, median
 from typing import NamedTuple
 
 import httpx2
@@ -196,23 +196,21 @@ class Table:
             "the first call of a reward": FIRST_REWARD,
         }
 
-        def best(measure: Callable[..., float], *arguments: object) -> list[float]:
-            rounds = [self._each(measure, *arguments) for _ in range(self._sized(4))]
-            return [min(times) for times in zip(*rounds, strict=True)]
-
-        floor = best(Installation.command, "--help")
         for what, line in lines.items():
             statuses = (0, 1) if line == "doctor" else (0,)  # it may find a tool that is missing
-            yield Row(what, best(Installation.command, line, statuses), "`--help`", floor)
+            yield self._against_help(what, Installation.command, line, statuses)
         for what, program in programs.items():
-            yield Row(what, best(Installation.python, program), "`--help`", floor)
+            yield self._against_help(what, Installation.python, program)
 
     def repeats(self) -> Iterator[Row]:
         count = self._sized(1640)
         judged = self._score_answers(count, "large")
         again = "benchmark score large.jsonl -p problems.jsonl -o large.json"
-        yield Row(f"`score` of {count:,} answers again", self._each(Installation.command, again), "at first", judged)
-        yield Row("`update` of them", self._each(Installation.command, "benchmark update large.json"), "that", judged)
+        yield Row(
+            f"`score` of {count:,} answers again", self._each(Installation.command, again), "the first `score`", judged
+        )
+        updated = self._each(Installation.command, "benchmark update large.json")
+        yield Row("`update` of them", updated, "the first `score`", judged)
 
     def pages(self) -> Iterator[Row]:
         names = ("model-a", "model-b", "model-c")
@@ -279,6 +277,15 @@ class Table:
 
     def _each(self, measure: Callable[..., float], *arguments: object) -> list[float]:
         return [measure(one, *arguments) for one in self.installations]
+
+    def _against_help(self, what: str, measure: Callable[..., float], *arguments: object) -> Row:
+        """The medians of several rounds, in which ``--help`` takes turns with the command."""
+        rounds = [
+            (*self._each(measure, *arguments), *self._each(Installation.command, "--help"))
+            for _ in range(self._sized(5))
+        ]
+        medians, count = [median(times) for times in zip(*rounds, strict=True)], len(self.installations)
+        return Row(what, medians[:count], "`--help`", medians[count:])
 
     def _each_call(self, count: int, plain: Callable[[int], float], program: str, *arguments: str) -> list[float]:
         """The mean seconds of a call, for `plain` and then for each installation. They take turns."""
