@@ -205,10 +205,8 @@ class Table:
     def repeats(self) -> Iterator[Row]:
         count = self._sized(1640)
         judged = self._score_answers(count, "large")
-        again = "benchmark score large.jsonl -p problems.jsonl -o large.json"
-        yield Row(
-            f"`score` of {count:,} answers again", self._each(Installation.command, again), "the first `score`", judged
-        )
+        again = self._each(Installation.command, "benchmark score large.jsonl -p problems.jsonl -o large.json")
+        yield Row(f"`score` of {count:,} answers again", again, "the first `score`", judged)
         updated = self._each(Installation.command, "benchmark update large.json")
         yield Row("`update` of them", updated, "the first `score`", judged)
 
