@@ -15,7 +15,7 @@ spec:
       spec:
         containers:
           - name: ray-head
-            image: &image registry.example.com/halo-forge:1.8.0
+            image: &image registry.example.com/halo-forge:2.0.0
             env: &env
               - name: RAY_worker_niceness
                 value: "0"

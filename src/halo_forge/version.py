@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-__version__ = "1.8.0"
+__version__ = "2.0.0"
 
 JUDGE_REVISION = 22
 """Is stored with each verdict. Raise it by one in every change that can give the same answer another verdict, and then
