@@ -94,8 +94,22 @@ def test_a_terminal_gets_no_markdown_and_whole_commands(
 def test_the_list_has_every_page(capsys: pytest.CaptureFixture[str]) -> None:
     run_manual(ManualOptions())
     names = re.findall(r"^  (\S+)", capsys.readouterr().out, re.MULTILINE)
-    assert len(names) == len([file for file in DOCS.rglob("*.md") if file.stem != "README"])
-    assert {"agents", "design", "troubleshooting"} <= set(names)
+    pages = [file.stem for file in DOCS.rglob("*.md") if file.stem != "README"]
+    assert sorted(names) == sorted([*pages, "changelog", "measurements", "raft-measurements", "tested"])
+
+
+def test_every_link_that_leaves_the_manual_for_another_page_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
+    links = {
+        (link, (page.parent / link).resolve())
+        for page in DOCS.rglob("*.md")
+        for link in re.findall(r"\]\((\.\./[^)#]+\.md)", page.read_text())
+    }
+    outside = {(link, file) for link, file in links if not file.is_relative_to(DOCS)}
+    outside -= {("../../README.md", DOCS.parent / "README.md")}  # says how to install
+    assert len(outside) >= 4
+    for link, file in outside:
+        run_manual(ManualOptions(page=link))
+        assert capsys.readouterr().out == without_marks(file.read_text()), link
 
 
 def test_a_misspelt_page_gets_the_right_name() -> None:

@@ -30,7 +30,7 @@ base() {
     [ -z "${bundle:-}" ] || cat /etc/ssl/certs/ca-certificates.crt >>"$bundle"
     mkdir -p src/halo_forge
     echo '__version__ = "0"' >src/halo_forge/version.py
-    touch README.md
+    touch README.md CHANGELOG.md
 
     grep -o 'xllamacpp>[^;]*' pyproject.toml >llamacpp.txt
     sed -i '/xllamacpp>/d' pyproject.toml

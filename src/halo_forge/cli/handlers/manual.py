@@ -17,6 +17,13 @@ from halo_forge.legacy.manual import moved_topic
 _PACKAGE = Path(halo_forge.__file__).parent
 _PLACES = (_PACKAGE / "docs", _PACKAGE.parents[1] / "docs")  # in a wheel, and in a clone
 _PARTS = {"Guide": "guide/*.md", "Reference": "reference/*.md", "Design": "design.md"}
+# These lie beside the manual's folder. They are not searched, because they don't say how to do anything.
+_APPENDIX = {
+    "changelog": "CHANGELOG.md",
+    "measurements": "benchmarks/RESULTS.md",
+    "raft-measurements": "benchmarks/raft/README.md",
+    "tested": "benchmarks/TESTED.md",
+}
 _MAX_MATCHES = 15
 
 
@@ -31,8 +38,8 @@ def run_manual(options: ManualOptions) -> int:
         return 0
 
     name, _, topic = (moved_topic(options.page) or _page_name(options.page)).partition("#")
-    if name in pages:
-        _print_page(_text_of(name, pages[name], options.page.partition("#")[2], topic))
+    if file := (pages | _appendix_of(folder)).get(name):
+        _print_page(_text_of(name, file, options.page.partition("#")[2], topic))
     else:
         _print_matches(options.page, pages)
     return 0
@@ -44,9 +51,17 @@ def pages_in(folder: Path) -> dict[str, Path]:
     return {file.stem: file for file in files if file.stem != "README"}
 
 
+def _appendix_of(folder: Path) -> dict[str, Path]:
+    return {name: folder.parent / file for name, file in _APPENDIX.items()}
+
+
 def _page_name(given: str) -> str:
     """The name of a page. A link or a path from another page works too."""
-    return Path(given.partition("#")[0]).stem
+    path = Path(given.partition("#")[0])
+    for name, file in _APPENDIX.items():
+        if path.match(file.removeprefix("benchmarks/"), case_sensitive=True):
+            return name
+    return path.stem
 
 
 def _text_of(name: str, file: Path, *anchors: str) -> str:
@@ -81,14 +96,15 @@ def _print_matches(query: str, pages: dict[str, Path]) -> None:
 
 def _print_list(pages: dict[str, Path], folder: Path) -> None:
     width = max(map(len, pages))
-    for part, pattern in _PARTS.items():
+    parts = {
+        part: {name: file for name, file in pages.items() if file.match(pattern)} for part, pattern in _PARTS.items()
+    }
+    for part, files in (parts | {"Appendix": _appendix_of(folder)}).items():
         typer.echo(f"{part}:")
-        for name, file in pages.items():
-            if file.match(pattern):
-                typer.echo(f"  {name:{width}}  {_title_of(file)}")
+        for name, file in files.items():
+            typer.echo(f"  {name:{width}}  {_title_of(file)}")
         typer.echo()
     typer.echo(f"`halo-forge manual PAGE` prints one, and `halo-forge manual WORD` searches. The files are in {folder}")
-    typer.echo("The changelog, the measurements and the examples are only in halo-forge's repository.")
 
 
 def _print_page(text: str) -> None:
