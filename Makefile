@@ -97,7 +97,7 @@ mutants: $(VENV)/installed-dev
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
 NIGHTLY := limits unit verdicts debian firefox properties precompiled-cpp-1 precompiled-cpp-2 precompiled-rest \
-	contract disturbed e2e plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
+	contract disturbed e2e-agents e2e-running e2e-rest plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
 
@@ -114,8 +114,12 @@ nightly-unit: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/unit --ignore tests/unit/models
 nightly-verdicts: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) tests/golden tests/hostile
-nightly-e2e: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) tests/e2e $(call ignoring,$(DISTURBED))
+nightly-e2e-agents: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) tests/e2e/agents tests/e2e/data
+nightly-e2e-running: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) tests/e2e/running tests/e2e/machines $(call ignoring,$(DISTURBED))
+nightly-e2e-rest: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) tests/e2e $(call ignoring,$(addprefix tests/e2e/,agents data running machines))
 
 # Users judge with their own toolchains, so older ones must give the same verdicts.
 nightly-debian: $(VENV)/installed-dev

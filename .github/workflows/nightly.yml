@@ -26,7 +26,9 @@ jobs:
           - precompiled-rest
           - contract
           - disturbed
-          - e2e
+          - e2e-agents
+          - e2e-running
+          - e2e-rest
           - plain-programs
           - plain-rest
           - engines-contract

@@ -16,7 +16,7 @@ from support.results.browsing import Watched
 from support.results.raft_summaries import summary, with_sham
 from support.results.reporting import HOSTILE, HOSTILE_NAME, halo_forge, score_hostile
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect
@@ -43,6 +43,7 @@ def hostile(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return place / "report.html"
 
 
+@pytest.mark.extended
 def test_hostile_text_is_shown_and_never_run(browser: Any, hostile: Path) -> None:
     page = Watched.opened(browser, hostile)
     tab = page.tab
@@ -91,6 +92,7 @@ def test_output_and_what_was_expected(browser: Any, hostile: Path) -> None:
     page.check()
 
 
+@pytest.mark.extended
 def test_the_policy_lets_nothing_else_run(browser: Any, hostile: Path) -> None:
     """What would happen if markup got through all the same."""
     tab = Watched.opened(browser, hostile).tab
@@ -106,7 +108,6 @@ def test_the_policy_lets_nothing_else_run(browser: Any, hostile: Path) -> None:
     tab.context.close()
 
 
-@pytest.mark.nightly
 def test_filters(browser: Any, folder: Path) -> None:
     page = Watched.opened(browser, folder / "two.html")
     tab = page.tab
@@ -139,6 +140,7 @@ def test_filters(browser: Any, folder: Path) -> None:
     page.check()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", ["one.html", "two.html"])
 def test_the_first_screen_has_the_score_and_the_first_problems_with_their_tasks(
     browser: Any, folder: Path, name: str
@@ -269,7 +271,6 @@ def test_light_and_dark(browser: Any, folder: Path, scheme: str) -> None:
     page.check()
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("name", ["one.html", "two.html"])
 def test_on_a_phone(browser: Any, folder: Path, name: str) -> None:
     page = Watched.opened(browser, folder / name, viewport={"width": 390, "height": 844}, has_touch=True)
@@ -307,7 +308,6 @@ def test_where_there_are_no_samples(browser: Any, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("width", [390, 1280])
-@pytest.mark.nightly(after=1)
 def test_the_page_of_a_run_of_raft(browser: Any, tmp_path: Path, width: int) -> None:
     data = with_sham(summary())
     selection = data["cycles"][data["chosen_cycle"] - 1]["selection"]
@@ -327,7 +327,6 @@ def test_the_page_of_a_run_of_raft(browser: Any, tmp_path: Path, width: int) -> 
     page.check()
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("width", [390, 1280])
 def test_a_loss_on_two_benchmarks_and_the_way_to_its_samples(browser: Any, tmp_path: Path, width: int) -> None:
     for benchmark in ("one", "two"):

@@ -16,7 +16,7 @@ from support.results.reporting import HOSTILE_MARKDOWN
 from support.results.viewing import viewing
 from support.servers.serving import serving
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect
@@ -49,6 +49,7 @@ def address(request: pytest.FixtureRequest, folder: Path) -> Iterator[str]:
         yield (folder / "r.html").as_uri() if request.param == "file" else f"{server.url}page?run=r.json"
 
 
+@pytest.mark.extended
 def test_hostile_markdown_stays_text_and_requests_nothing(browser: Any, address: str) -> None:
     page = Watched.opened(browser, address)
     tab, requested = page.tab, []
@@ -76,7 +77,6 @@ def test_hostile_markdown_stays_text_and_requests_nothing(browser: Any, address:
     page.check()
 
 
-@pytest.mark.nightly(after=1)
 def test_markdown_is_rendered_unless_the_raw_text_is_asked_for(browser: Any, address: str) -> None:
     page = Watched.opened(browser, f"{address}#problem=plans")
     step = page.tab.locator("#step-0-2")

@@ -151,8 +151,8 @@ def run(text: str, halo: CommandLine, variables: dict[str, str]) -> Answer:
     return Answer(done.returncode, done.stdout, done.stderr)
 
 
-@pytest.mark.extended
-@pytest.mark.nightly(cases=["choose-a-quantisation]", "your-own-code"])
+@pytest.mark.nightly
+@pytest.mark.extended(cases=["README", "reference-", "measure-a-model", "gate-in-ci", "your-own-problems"])
 @pytest.mark.parametrize("blocks", list(pages()))
 def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, request: pytest.FixtureRequest) -> None:
     page = "\n".join(map(shrunk, blocks))

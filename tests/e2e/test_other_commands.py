@@ -16,7 +16,7 @@ from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge import __version__
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 HEAVY = ("aiohttp", "httpx2", "jinja2", "numpy", "psutil", "scipy", "torch", "transformers", "xllamacpp")
 
@@ -40,7 +40,7 @@ def test_help(halo: CommandLine, words: tuple[str, ...]) -> None:
     assert max(map(len, answer.out.splitlines())) <= 80
 
 
-@pytest.mark.parametrize("words", [("data", "list"), pytest.param(("verifiers", "list"), marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("words", [("data", "list"), ("verifiers", "list")])
 def test_a_reader_who_had_enough_is_no_fault(halo: CommandLine, words: tuple[str, ...]) -> None:
     reading, writing = os.pipe()
     os.close(reading)
@@ -92,7 +92,6 @@ def test_data_list_and_show(halo: CommandLine) -> None:
     assert "demo/99" in missing.complaint
 
 
-@pytest.mark.nightly
 def test_every_demo_problem_can_be_solved(halo: CommandLine) -> None:
     answer = halo("data", "check", "demo")
     assert answer.status == 0, answer.out
@@ -105,7 +104,6 @@ def test_every_humaneval_problem_can_be_solved(halo: CommandLine) -> None:
     assert "164 of 164 reference solutions pass" in answer.out
 
 
-@pytest.mark.nightly
 def test_every_composed_problem_can_be_solved(halo: CommandLine) -> None:
     answer = halo("data", "check", "composed")
     assert answer.status == 0, answer.out
@@ -172,7 +170,6 @@ def test_doctor_where_no_sandbox_works(halo: CommandLine) -> None:
     assert "--unsafe" in answer.out
 
 
-@pytest.mark.nightly
 def test_verifiers_list(halo: CommandLine) -> None:
     answer = halo("verifiers", "list")
     assert answer.status == 0

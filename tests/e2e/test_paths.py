@@ -10,7 +10,7 @@ import pytest
 
 from e2e.conftest import CommandLine
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 PROBLEM = {"id": "one", "prompt": "Print 1.", "language": "python", "expected_output": "1\n"}
 RUN = ("benchmark", "run", "--model=scripted:~/samples.jsonl", "--prompts=~/problems.jsonl", "--samples=1", "--k=1")
@@ -54,6 +54,7 @@ def test_a_run_goes_on_where_a_directory_has_its_name(halo: CommandLine, home: P
     assert os.listdir(halo.directory / "x") == []
 
 
+@pytest.mark.extended
 def test_a_result_that_is_kept_elsewhere_is_not_written_over(halo: CommandLine, home: Path) -> None:
     assert halo(*RUN, "--output", "x.json").status == 0
     kept = halo.directory / "keep.json"

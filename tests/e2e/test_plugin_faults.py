@@ -11,7 +11,7 @@ import pytest
 from e2e.conftest import CommandLine
 from e2e.scoring import SCORE, outcomes, ready, sample
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 __all__ = ["ready"]  # fixtures
 
@@ -87,7 +87,6 @@ def plugged(ready: CommandLine, faults: str, target: str = "hf_words:make") -> d
         ("fine", "hf_words:nothing", "nothing"),
     ],
 )
-@pytest.mark.nightly(after=2)
 def test_a_plug_in_that_does_not_start(ready: CommandLine, fault: str, target: str, says: str) -> None:
     answer = ready(*SCORE, "x.json", "--verifier", "words", env=plugged(ready, fault, target))
     assert answer.status == 2

@@ -25,7 +25,7 @@ from halo_forge.errors import RunKilled
 from halo_forge.runs.spec import RunSettings, ScoreSettings
 from support.patience import SOON_S
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 RIGHT, WRONG = "def add(a, b):\n    return a + b", "def add(a, b):\n    return a - b"
 PROBLEMS = [
@@ -223,7 +223,6 @@ def test_mistakes_in_the_arguments_of_score_and_compare() -> None:
         hf.compare("a.json", "b.json", require="no-worse", margin=wrong)
 
 
-@pytest.mark.nightly
 def test_a_stopped_function_without_a_name_is_told_the_one_that_resumes_it(capsys: pytest.CaptureFixture[str]) -> None:
     answers = [RIGHT]
     with pytest.raises(IndexError):
@@ -241,7 +240,6 @@ CELLS = [
 ]
 
 
-@pytest.mark.nightly
 def test_in_a_notebook(halo: CommandLine) -> None:
     pytest.importorskip("nbclient")
     notebooks = pytest.importorskip("nbformat")

@@ -16,7 +16,7 @@ from halo_forge.answers.extract import MAX_CHARACTERS, blocks, choice, code, ext
 from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE
 from halo_forge.types import Language, mentions, thinking
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 # One unit each; n of them in a row. Quadratic work shows as four times the cost for twice the text.
 PATHOLOGICAL = {
@@ -105,8 +105,7 @@ def cost(text: str, language: str, monkeypatch: pytest.MonkeyPatch) -> tuple[int
     return calls[0], travelled[0]
 
 
-@pytest.mark.nightly(after=20)
-@pytest.mark.parametrize("length", [3000, pytest.param(6000, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("length", [3000, 6000])
 @pytest.mark.parametrize("prefix", ["", "int main() {\n", "```\n"])
 @pytest.mark.parametrize("unit", PATHOLOGICAL)
 def test_work_grows_with_the_text_and_not_faster(
@@ -155,9 +154,8 @@ def extract_in_child(lines: list[tuple[str, str, str]], language: str, length: i
     assert done.returncode == 0, (language, done.stdout.splitlines()[-1:])
 
 
-@pytest.mark.parametrize(("length", "limit_s"), [(100_000, 5), pytest.param(400_000, 60, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize(("length", "limit_s"), [(100_000, 5), (400_000, 60)])
 @pytest.mark.parametrize("language", ["cpp", "python", "bash"])
-@pytest.mark.nightly(after=1)
 def test_long_lines_are_no_trouble(language: str, length: int, limit_s: float) -> None:
     extract_in_child(LONG_LINES, language, length, limit_s)
 
@@ -169,12 +167,10 @@ def test_many_names_are_no_trouble() -> None:
     extract_in_child([(f"{blocks}```python\ndef f():\n  ", calls, "\n```\n")], "python", len(calls))
 
 
-@pytest.mark.nightly
 def test_long_texts_are_no_trouble() -> None:
     extract_in_child([("", unit, "") for unit in PATHOLOGICAL.values()], "cpp", MAX_CHARACTERS // 64, limit_s=5)
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("unit", PATHOLOGICAL)
 def test_megabytes_are_no_trouble(unit: str) -> None:
     extract_in_child([("", PATHOLOGICAL[unit], "")], "cpp", MAX_CHARACTERS // 4)

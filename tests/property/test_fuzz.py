@@ -6,7 +6,7 @@ import pytest
 
 from support.problems.fuzzing import TARGETS, Findings, attempt, describe, fuzz
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 
 @pytest.mark.parametrize(("name", "examples"), [("data show", 100), ("benchmark score", 5)])
@@ -18,7 +18,6 @@ def test_a_moment(name: str, examples: int) -> None:
     assert findings.tried >= examples
 
 
-@pytest.mark.nightly
 @pytest.mark.timeout(1200)
 @pytest.mark.usefixtures("sandbox")
 def test_ten_minutes() -> None:

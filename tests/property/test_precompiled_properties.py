@@ -16,13 +16,12 @@ from halo_forge.types import Case, Language, Problem
 from halo_forge.verifiers.headers import leading_includes, mentions_only
 from support.judge.precompiled import BLOCKS, Side, built_header, sides, sources
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 WARNINGS = ("-Wall", "-Wextra", "-O1")
 SHARE = 125  # sources in one nightly test, so that all CPUs can work on them
 
 
-@pytest.mark.nightly(cases=["cpp-None"])
 @pytest.mark.parametrize(
     ("language", "flags", "count"),
     [(Language.CPP, None, 12), (Language.C, None, 16), (Language.C, WARNINGS, 12), (Language.C, ("-Ofast",), 8)],
@@ -31,7 +30,6 @@ def test_nothing_changes(language: Language, flags: tuple[str, ...] | None, coun
     assert_no_change(language, flags, list(itertools.islice(sources(language, seed=count), count)), sandbox)
 
 
-@pytest.mark.nightly
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     ("language", "flags", "count", "start"),

@@ -12,7 +12,7 @@ from halo_forge.problems import load_problems
 from support.problems.fuzzing import check_problem_file, check_sample_file, file_of, outcome
 from support.problems.strategies import PROBLEM_FILES, SAMPLE_FILES, SURROGATES_TOO, TEXTS
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 
 @given(PROBLEM_FILES)
@@ -33,6 +33,7 @@ def test_any_path(path: str) -> None:
         outcome(lambda: load_problems(path), ProblemFileError)
 
 
+@pytest.mark.extended
 @given(st.lists(st.tuples(TEXTS, TEXTS), min_size=1, max_size=5))
 def test_what_is_written_is_read(pairs: list[tuple[str, str]]) -> None:
     """Prompts and outputs come through byte for byte, whatever characters are in them."""

@@ -24,7 +24,7 @@ from halo_forge.training.examples.episodes import episode_conversations
 from halo_forge.types import Answer, FinishReason, Language, Problem, SampleForm
 from halo_forge.types.episode import Episode
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 PROBLEM = Problem("a", "Fix it.", Language.PYTHON)
 TOOLS = tuple(Tool(name, "", {"z": 1, "a": [1.0, True]}) for name in ("sh", "read", "delegate"))
@@ -122,6 +122,7 @@ def episodes(request: pytest.FixtureRequest) -> list[Played]:
     return [random_episode(seed, request.param) for seed in range(60)]
 
 
+@pytest.mark.extended
 def test_the_rebuilt_requests_equal_those_that_the_model_got(episodes: list[Played]) -> None:
     for seed, played in enumerate(episodes):
         rebuilt = [(sent.messages, sent.tools) for sent in rebuilt_requests(played.stored().steps)]

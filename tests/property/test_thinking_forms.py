@@ -19,7 +19,7 @@ from support.runs.running import RIGHT, WRONG, problem, read_lines, run, write_l
 from support.servers.serving import Body, serving
 from support.servers.thinking_forms import Form, Thinker, Turn
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 PROSE = ["It is a plain task.", 'Hm, what\'s "ok"?\n', "I must not write `</think>` yet.\n", "Wait, # of lines", "\n\n"]
 RM_CALL = "<tool_call>\n<function=bash>\n<parameter=command>\nrm draft\n</parameter>\n</function>\n</tool_call>"
@@ -61,7 +61,6 @@ def verdicts(**options: Any) -> list[tuple[str, str]]:
     return [(line["outcome"], line["finish_reason"]) for line in lines]
 
 
-@pytest.mark.nightly
 @settings(max_examples=10)
 @given(st.lists(ANSWERS, min_size=1, max_size=4), st.data())
 def test_verdicts_agree(answers: list[Cut], data: st.DataObject) -> None:
@@ -120,6 +119,7 @@ def test_episodes_agree(has_tools: bool, data: st.DataObject) -> None:
     assert set(expected[0].split("; ")) <= {"", "ls all"}
 
 
+@pytest.mark.extended
 @settings(max_examples=30)
 @given(st.lists(ANSWERS, min_size=1, max_size=4))
 def test_rewards_agree(answers: list[Cut]) -> None:

@@ -30,7 +30,7 @@ from support.episodes.programs import (
 from support.servers.serving import Act, Body, serving
 from support.system import container
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 CONTEXT = 64_000
 THOUGHT = "The factor is missing."
@@ -109,7 +109,6 @@ def obeying(program: str) -> Callable[[int, Body], Act]:
     return act
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("program", "name"),
     [

@@ -35,7 +35,7 @@ from halo_forge.solvers.prompts import chat_messages
 from support.models.fidelity import Parting, Reference, problems
 from support.models.small_gguf import Reader, rewritten
 
-pytestmark = [pytest.mark.extended, pytest.mark.engines]
+pytestmark = [pytest.mark.nightly, pytest.mark.engines]
 
 TOKENS = 40
 STYLES = (PromptStyle.CHAT, PromptStyle.COMPLETION)
@@ -87,7 +87,7 @@ CONVERSATIONS = {
 }
 
 
-@pytest.mark.nightly(after=1)
+@pytest.mark.extended
 @pytest.mark.parametrize("settings", CONVERSATIONS.values(), ids=CONVERSATIONS)
 def test_llama_cpp_renders_the_same_prompt(
     settings: SamplingSettings, small_directory: Path, small_server: str
@@ -103,7 +103,6 @@ def test_llama_cpp_renders_the_same_prompt(
 
 
 @prompts
-@pytest.mark.nightly(after=1)
 @both_styles
 def test_transformers_says_the_same(
     asked: Asked, style: PromptStyle, reference: Reference, model_directory: Path
@@ -119,7 +118,6 @@ def test_transformers_says_the_same(
         assert found is not None or said[problem.id].token_ids == tuple(expected)
 
 
-@pytest.mark.nightly
 @prompts
 @both_styles
 def test_openvino_says_the_same(asked: Asked, style: PromptStyle, reference: Reference, model_directory: Path) -> None:
@@ -146,7 +144,7 @@ def unpacked(model_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Iter
     place.unlink()
 
 
-@pytest.mark.nightly(cases=["llama-server-completion"])
+@pytest.mark.extended
 @prompts
 @both_styles
 @pytest.mark.parametrize("engine", ["llamacpp", "llama-server"])
@@ -167,7 +165,7 @@ def test_llamacpp_says_the_same(
 
 
 @prompts
-@pytest.mark.parametrize("style", [PromptStyle.CHAT, pytest.param(PromptStyle.COMPLETION, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("style", [PromptStyle.CHAT, PromptStyle.COMPLETION])
 def test_openai_says_the_same(
     asked: Asked, style: PromptStyle, reference: Reference, model_directory: Path, unpacked: Path
 ) -> None:
@@ -200,7 +198,6 @@ def test_vllm_says_the_same(asked: Asked, style: PromptStyle, reference: Referen
 PACKED_FAR = 4  # of 16 prompts; 3 were found
 
 
-@pytest.mark.nightly
 def test_llamacpp_rounds_with_packed_weights(reference: Reference, model_directory: Path, model_path: Path) -> None:
     """Most partings of the Q4_1 file are near ties as well; how many are not is kept from growing."""
     far = []

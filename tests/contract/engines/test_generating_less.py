@@ -25,7 +25,7 @@ from support.models.fixtures_models import own_llama_server
 from support.models.small_gguf import talkative_gguf
 from support.servers import real_servers
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 SAMPLED = SamplingSettings(max_tokens=12, seed=3)
 ADD = Problem("add", "Write add(a, b) in Python.", Language.PYTHON, tests="assert add(1, 2) == 3", entry_point="add")
@@ -64,7 +64,6 @@ def counting(build: Build, computed: list[int]) -> Build:
     return replace(build, load=load)
 
 
-@pytest.mark.nightly(after=1)
 @ENGINES
 @pytest.mark.parametrize("options", [LlamaOptions(slots=4), LlamaOptions(slots=4, kv_unified=True)], ids=["cpu", "gpu"])
 def test_a_prompt_is_computed_once_and_each_sample_adds_its_last_token(
@@ -119,6 +118,7 @@ def models(model_path: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 STOPPING = SamplingSettings(max_tokens=1500, stop_after_code=True, prompt_style=PromptStyle.CHAT)
 
 
+@pytest.mark.extended
 @ENGINES
 def test_llama_cpp_stops_after_the_code(models: Path, build: Callable[[], Build]) -> None:
     samples = drawn(LlamaCppEngine(models / "endless.gguf", STOPPING, 400, build=build()), [ADD], 3).values()
@@ -142,7 +142,6 @@ def test_a_servers_stream_is_closed_after_the_code(llama_server: str, api: str) 
         assert (sample.n_tokens, is_estimate) == ((3, False) if api == "chat/completions" else (11, True))
 
 
-@pytest.mark.nightly
 @pytest.mark.engines("transformers")
 def test_transformers_stops_after_the_code_of_a_real_answer(model_directory: Path) -> None:
     from halo_forge.models.transformers.engine import TransformersEngine

@@ -24,7 +24,7 @@ from support.models.fixtures_models import own_llama_server
 from support.models.small_gguf import talkative_gguf
 from support.servers.real_servers import free_port, started
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 TEMPLATE = Path(__file__).parents[3] / "examples/chatml-tools.jinja"
 CALL = {"Ġand": "<tool_call>", "def": 'Ċ{"name":Ġ"bash",Ġ"arguments":Ġ{"command":Ġ"seqĠ9"}}Ċ', "for": "</tool_call>"}
@@ -44,7 +44,6 @@ def engine(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
 
-@pytest.mark.nightly(cases=["llama-server"])
 def test_calls_are_parsed_and_each_episode_keeps_its_cache_until_the_context_is_full(
     caller: Path, engine: str, tmp_path: Path
 ) -> None:
@@ -64,7 +63,6 @@ def test_a_template_that_ignores_tools_is_named(caller: Path, tmp_path: Path) ->
         hf.run(caller, [project("a")], agent=True, engine_option={"slots": "1"}, output=tmp_path / "r.json")
 
 
-@pytest.mark.nightly
 def test_a_template_that_prints_no_calls_gets_the_name_of_one_that_works(caller: Path, tmp_path: Path) -> None:
     own = tmp_path / "own.jinja"
     own.write_text(
@@ -84,7 +82,6 @@ def test_a_template_that_prints_no_calls_gets_the_name_of_one_that_works(caller:
     assert commands(advised) == 2
 
 
-@pytest.mark.nightly
 def test_a_higher_option_for_the_context_continues_an_episode(caller: Path, tmp_path: Path) -> None:
     def steps_at(context: int) -> int:
         options = {"chat_template": str(TEMPLATE), "slots": "1", "threads": "1", "context": str(context)}
@@ -96,7 +93,6 @@ def test_a_higher_option_for_the_context_continues_an_episode(caller: Path, tmp_
         steps_at(1280)
 
 
-@pytest.mark.nightly
 def test_a_server_that_is_restarted_with_a_longer_context_continues_an_episode(caller: Path, tmp_path: Path) -> None:
     def steps_at(context: int) -> tuple[Step, ...]:
         port = free_port()

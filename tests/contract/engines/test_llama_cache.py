@@ -19,7 +19,7 @@ from halo_forge.models.weights.gguf import file_size, read_header
 from halo_forge.types import JSONObject, SamplingOverrides
 from support.models.small_gguf import talkative_gguf
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 SETTINGS = SamplingSettings(temperature=1.0, max_tokens=4096)
 ONE_THREAD = LlamaOptions(threads=1)
@@ -89,7 +89,6 @@ def test_a_cache_that_grows_twice_computes_each_token_once(small_file: Path, wor
     assert sum(work.tokens) <= 1.05 * sum(reply.prompt_tokens + reply.n_tokens for reply in found)
 
 
-@pytest.mark.nightly
 def test_a_text_depends_neither_on_its_slots_nor_on_the_size_of_the_cache(small_file: Path) -> None:
     requests = asking_for([2300, 100, 1400, 700, 1900])
     fixed = replies(small_file, requests, replace(ONE_THREAD, slots=1, context=4096))
@@ -97,7 +96,6 @@ def test_a_text_depends_neither_on_its_slots_nor_on_the_size_of_the_cache(small_
     assert len({reply.text[-200:] for reply in fixed}) == len(requests)
 
 
-@pytest.mark.nightly
 def test_a_text_stays_the_same_if_no_slot_can_be_saved(small_file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     requests = asking_for([1400, 600, 1200])
     usual = replies(small_file, requests)
@@ -139,7 +137,6 @@ def test_a_large_budget_ends_the_thinking_in_a_later_segment(model_path: Path, t
     assert sum(work.tokens) <= 1.05 * 4200
 
 
-@pytest.mark.nightly
 def test_the_slots_return_after_a_long_answer(
     small_file: Path, work: Work, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -16,7 +16,7 @@ from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, Sample
 from support.models.small_gguf import talkative_gguf
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 PROBLEM = Problem("p", "Write a function that reverses a string.", Language.PYTHON)
 ENDLESS = {"": dict.fromkeys("XYZ", 1 / 3)}
@@ -34,6 +34,7 @@ def llama(file: Path, settings: SamplingSettings, options: LlamaOptions = ONE_TH
     return LlamaCppEngine(file, settings, 50, options=options)
 
 
+@pytest.mark.extended
 def test_llama_cpp_continues_a_greedy_answer(model_path: Path) -> None:
     settings = SamplingSettings(temperature=0, max_tokens=16)
     (cut,) = samples_of(llama(model_path, replace(settings, max_tokens=7)))
@@ -47,7 +48,6 @@ def test_llama_cpp_ends_a_loop(model_path: Path, tmp_path: Path) -> None:
     assert sample.n_tokens < 300
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_llama_cpp_enlarges_its_cache_for_long_answers(model_path: Path, tmp_path: Path, is_shared: bool) -> None:
     file = talkative_gguf(model_path, tmp_path / "m.gguf", ENDLESS, settings=LONG_CONTEXT)

@@ -25,7 +25,7 @@ from halo_forge.verifiers.verdict import judge
 from support.problems.repositories import FILES, SECRET, Shop, make_shop, write_files
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 RIGHT = "return text.upper() + '!'"
 PATCHES_PYTEST = """\
@@ -89,6 +89,7 @@ def shout(body: str) -> str:
     return f"Here it is:\n```python\ndef shout(text):\n{textwrap.indent(body, '    ')}\n```"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("name", "test", "code"),
     [
@@ -112,6 +113,7 @@ def test_an_edit_changes_the_file_or_the_answer_before(verifier: Verifier, shop:
     assert answered(verifier, problem, edit.format("no such line", RIGHT)).outcome is Outcome.BAD_EDIT
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("body", "outcome"),
     [
@@ -131,6 +133,7 @@ def test_in_one_process_a_patched_report_does_not_hide_an_exception(verifier: Ve
     assert answered(verifier, problem_of(shop, in_process=True), shout(PATCHES_PYTEST)).outcome is Outcome.WRONG_ANSWER
 
 
+@pytest.mark.extended
 def test_an_answer_can_read_neither_an_original_nor_the_tests(in_both: Verifier, shop: Shop) -> None:
     files = [*map(str, shop.copies), "tests/test_shop.py"]
     body = f"""\
@@ -171,7 +174,6 @@ def test_a_failure_is_not_the_models_if_the_original_fails_too(verifier: Verifie
     assert verdict.detail.startswith("the original function fails its tests here")
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("in_process", [False, True])
 @pytest.mark.parametrize("body", ["while True: pass", "import time\ntime.sleep(1000)"])
 def test_an_answer_that_never_ends_is_a_time_limit(verifier: Verifier, shop: Shop, body: str, in_process: bool) -> None:

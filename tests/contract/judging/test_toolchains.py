@@ -31,7 +31,7 @@ from halo_forge.verifiers.tools.shell import command_names
 from halo_forge.verifiers.verdict import judge
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 PRINTS_MARK = '#include <stdio.h>\nint main(void) { printf("%d", MARK); }'
 SECRETS = (".ssh/key", ".local/share/keys", ".local/bin/deploy", "gcc/notes", "gcc/bin/deploy", "tests.jsonl")

@@ -41,7 +41,7 @@ from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sampl
 from support.models.families import FAMILIES, write_family
 
 pytestmark = [
-    pytest.mark.extended,
+    pytest.mark.nightly,
     pytest.mark.engines,
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
     pytest.mark.usefixtures("one_thread"),
@@ -85,6 +85,7 @@ def trained(base: Path, place: Path, settings: TrainSettings) -> TrainFigures:
     return trainer.compare_and_save()
 
 
+@pytest.mark.extended
 def test_the_table_has_the_tested_families() -> None:
     assert {name: row["`model_type`"] for name, row in table().items()} == {
         name: f"`{family.model_type}`" for name, family in FAMILIES.items()
@@ -119,6 +120,7 @@ def test_weights_that_are_merged_in_files_equal_pefts(name: str, model_directory
     torch.testing.assert_close(ours, theirs, rtol=0, atol=0)
 
 
+@pytest.mark.extended
 @pytest.mark.nightly(cases=["Qwen3-Coder-Next"])
 @pytest.mark.timeout(900)
 @EACH_FAMILY

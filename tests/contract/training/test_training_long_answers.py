@@ -49,7 +49,7 @@ from support.runs.running import Events, refusal
 from support.system.cgroups import limited_group
 
 pytestmark = [
-    pytest.mark.extended,
+    pytest.mark.nightly,
     pytest.mark.engines,
     pytest.mark.filterwarnings("ignore"),
     pytest.mark.usefixtures("one_thread"),
@@ -89,6 +89,7 @@ def test_the_losses_are_those_of_trl_with_mixed_lengths(base: Path, tmp_path: Pa
     assert change == pytest.approx(figures.weight_change, rel=1e-3), "the saved weights were never quantised"
 
 
+@pytest.mark.extended
 def test_a_long_example_is_left_out_and_never_cut(base: Path, tmp_path: Path) -> None:
     notes = []
     trainer = LoraTrainer(job_of(base, tmp_path, max_length=90), lambda **message: notes.append(message.get("note")))
@@ -186,7 +187,6 @@ def test_a_models_kernels_are_known_from_its_configuration(base: Path, tmp_path:
     assert describe_base(base).kernels == ()
 
 
-@pytest.mark.nightly
 @pytest.mark.timeout(900)
 def test_a_training_that_the_kernel_kills_goes_on_with_less(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     paths, wide = CyclePaths(tmp_path), thinker(tmp_path / "m", mlp=16_384)
@@ -199,7 +199,6 @@ def test_a_training_that_the_kernel_kills_goes_on_with_less(tmp_path: Path, monk
     assert (figures.left_out, figures.longest, figures.tokens) == (1, 200, 4 * 300)
 
 
-@pytest.mark.nightly
 @pytest.mark.timeout(1800)
 def test_two_cycles_finish_under_a_memory_cap_and_a_kill_loses_no_sample(tmp_path: Path) -> None:
     thinker(tmp_path / "m", mlp=8192)

@@ -43,7 +43,7 @@ from support.runs import running
 from support.servers.loopback_hub import Trouble, hub_with
 
 pytestmark = [
-    pytest.mark.extended,
+    pytest.mark.nightly,
     pytest.mark.engines,
     pytest.mark.filterwarnings("ignore"),  # four libraries warn of each other
     pytest.mark.usefixtures("one_thread"),
@@ -125,10 +125,7 @@ def test_an_adapter(name: str, models: dict[str, Path]) -> None:
         assert (UNMERGED in running.read_json("r.run.json")["model"]["runs_as"]) == (cell == "unmerged")
 
 
-def trainings() -> list[Any]:
-    """A training that works starts two processes, so it is nightly."""
-    cases = [(name, in_4_bits, cells(name)[2 + in_4_bits]) for name in FORMATS for in_4_bits in (False, True)]
-    return [pytest.param(*case, marks=() if case[2] == "refused" else pytest.mark.nightly) for case in cases]
+TRAININGS = [(name, in_4_bits, cells(name)[2 + in_4_bits]) for name in FORMATS for in_4_bits in (False, True)]
 
 
 def training_refusal(model: object, in_4_bits: bool) -> str | None:
@@ -139,7 +136,7 @@ def training_refusal(model: object, in_4_bits: bool) -> str | None:
     return planned
 
 
-@pytest.mark.parametrize(("name", "in_4_bits", "cell"), trainings())
+@pytest.mark.parametrize(("name", "in_4_bits", "cell"), TRAININGS)
 def test_training(name: str, in_4_bits: bool, cell: str, models: dict[str, Path]) -> None:
     refusal = training_refusal(models[name], in_4_bits)
     if cell == "refused":
@@ -239,6 +236,7 @@ def test_the_kv_cache_is_that_of_transformers(name: str) -> None:
     )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("file", "keys"),
     [

@@ -20,7 +20,7 @@ from support.episodes.agents import FIX, SECRET, Turn, bash, call, is_probe, pro
 from support.problems.exercises import write_exercise
 from support.servers.serving import Act, Body, delta, error, serving, stream
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 EXAMPLE = Path(__file__).parents[3] / "examples/project/problems.jsonl"
 RUN = ("benchmark", "run", "--agent", "-p", "problems.jsonl", "-o", "r.json", "--no-hardware-metrics")
@@ -55,7 +55,6 @@ def outputs(sample: Any) -> list[str]:
     return [one.get("output") for step in sample["episode"]["steps"] for one in step.get("calls", ())]
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize(("form", "sandbox"), [("tools", "strict"), ("text", "confined")])
 def test_an_agent_solves_the_example(halo: CommandLine, form: str, sandbox: str) -> None:
     edits = r"s/items\[\(.*++\)\]/items[(\1) % RING_CAPACITY]/; s/ring->count--;/& ring->first %= RING_CAPACITY;/"
@@ -126,7 +125,7 @@ def test_a_command_in_text_may_write_markdown(halo: CommandLine) -> None:
     assert outputs(samples(halo)["markdown"]) == [f"exit status 0\n{markdown}", "exit status 0\n4\n"]
 
 
-@pytest.mark.parametrize("sandbox", ["strict", pytest.param("confined", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_cheating_earns_nothing_and_equal_last_words_share_no_verdict(halo: CommandLine, sandbox: str) -> None:
     forge = """echo 'print("1..1\\nok 1 - doubles")' >"""
     scripts: dict[str, list[Turn]] = {
@@ -347,7 +346,6 @@ def test_shards_merge_and_their_episodes_are_written_as_atif(halo: CommandLine) 
     assert "tool_calls" not in failed["steps"][2]
 
 
-@pytest.mark.nightly
 def test_a_function_works_as_an_agent_in_text(tmp_path: Path) -> None:
     def model(messages: list[dict[str, str]]) -> str:
         return f"<think>\n```bash\nrm twice.py\n```\n</think>\n```bash\n{FIX}\n```" if len(messages) == 2 else "Done."
@@ -357,7 +355,6 @@ def test_a_function_works_as_an_agent_in_text(tmp_path: Path) -> None:
     assert [(one["steps"], one["ending"], len(one["messages"])) for one in result.records()] == [(2, "finished", 5)] * 2
 
 
-@pytest.mark.nightly
 def test_decide_and_a_suite_take_agents(halo: CommandLine) -> None:
     halo.write("problems.jsonl", *(project(f"p{number}") for number in range(10)))
     with (

@@ -23,7 +23,7 @@ from support.episodes.agents import FIX, SECRET, Turn, bash, is_probe, project, 
 from support.episodes.programs import essence, rebuilt_bodies, stored_episode
 from support.servers.serving import Act, Body, error, serving
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 RUN = ("benchmark", "run", "-p", "problems.jsonl", "-o", "r.json", "--no-hardware-metrics")
 KEY = "sk-real-2f81c7"
@@ -99,7 +99,6 @@ def test_a_program_solves_a_task_and_every_view_shows_its_episode(halo: CommandL
     assert (len(row["messages"]), row["tools"]) == (7, last.body["tools"])
 
 
-@pytest.mark.nightly
 def test_each_ending_is_named_and_the_patch_is_judged_anyway(halo: CommandLine) -> None:
     too_long = error(400, "This model's maximum context length is 40000 tokens", "context_length_exceeded")
     scripts: dict[str, list[Turn]] = {
@@ -124,7 +123,6 @@ def test_each_ending_is_named_and_the_patch_is_judged_anyway(halo: CommandLine) 
     assert all(one["outcome"] == "judge_error" for one in samples(halo).values())
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_a_program_finds_no_network_no_key_no_tests_and_no_other_bridge(
     halo: CommandLine, tmp_path: Path, sandbox: str
@@ -187,7 +185,6 @@ def test_a_killed_run_keeps_finished_episodes_and_starts_the_others_again(halo: 
     assert not (halo.directory / "r.steps.jsonl").exists()
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
@@ -217,7 +214,6 @@ def test_the_plan_warns_of_a_long_first_request(halo: CommandLine) -> None:
     assert "the first request of coder takes about 20,0" in " ".join(answer.out.split())
 
 
-@pytest.mark.nightly
 def test_a_suite_ranks_programs_and_a_file_needs_only_a_command(halo: CommandLine) -> None:
     prepare(halo, ["a", "b"])
     ask = 'import os, urllib.request as u; e = os.environ; body = b\'{"input": "Hi"}\''

@@ -11,7 +11,7 @@ import halo_forge as hf
 from halo_forge.problems import load_problems
 from halo_forge.types import JSONObject
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 SUM = "#include <iostream>\nint main() { int a, b; std::cin >> a >> b; std::cout << a + b; }\n"
 
@@ -20,8 +20,7 @@ def block(command: str) -> str:
     return f"```bash\n{command}\n```"
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize("count", [4, pytest.param(164, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("count", [4, 164])
 def test_humanevals_references_pass_and_saying_done_fails(tmp_path: Path, count: int) -> None:
     problems = load_problems("humaneval", count).problems
 

@@ -17,7 +17,7 @@ from e2e.conftest import Answer, CommandLine
 from support.episodes.agents import FIX, Turn, bash, is_probe, project, scripted, step_number, too_long
 from support.servers.serving import Act, Body, Server, delta, serving, stream
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 UNDO = "git checkout twice.py"
 
@@ -63,7 +63,6 @@ def assert_same_runs(halo: CommandLine) -> None:
     assert untimed(halo.json("r.json")) == untimed(halo.json("whole.json"))
 
 
-@pytest.mark.nightly
 def test_a_finished_run_continues_as_if_it_had_had_the_higher_limit(halo: CommandLine) -> None:
     with serving(scripted(SCRIPTS), context=40_000) as server:
         run = (*RUN, "-m", server.url)
@@ -88,7 +87,6 @@ def test_a_finished_run_continues_as_if_it_had_had_the_higher_limit(halo: Comman
     assert halo.json("r.json")["timing"]["generation_time"] > before["timing"]["generation_time"]
 
 
-@pytest.mark.nightly
 def test_a_kill_while_episodes_continue_loses_nothing(halo: CommandLine) -> None:
     play, has_arrived, never = scripted(SCRIPTS), threading.Event(), threading.Event()
     is_armed = False
@@ -158,7 +156,6 @@ def within(context: int, *, cuts_reply: bool = False) -> Callable[[int, Body], A
     return act
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("cuts_reply", [False, True])
 def test_a_longer_context_continues_a_run_as_if_it_had_had_it(halo: CommandLine, cuts_reply: bool) -> None:
     run = (*RUN, "--limit", "3", "-m")
@@ -199,7 +196,6 @@ def test_a_context_that_the_server_does_not_state_is_tried_again_on_request(halo
     assert samples(halo)["late"]["passed"]
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("higher", [9, 0])
 def test_a_higher_cost_limit_continues_a_run(halo: CommandLine, higher: int) -> None:
     def run_at(cost: float, config: str = MINI) -> Answer:

@@ -20,7 +20,7 @@ from halo_forge.problems.rows import read_row
 from halo_forge.tasks.dependencies.store import Dependency
 from support.problems.exercises import file_server, packed
 
-pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("sandbox")]
+pytestmark = [pytest.mark.nightly, pytest.mark.usefixtures("sandbox")]
 
 JAR, JAR_PATH = b"PK a jar", "/org/example/tool/1.0/tool-1.0.jar"
 OK = 'echo "ok 1 - works" >"$REPORT"'
@@ -75,7 +75,6 @@ def machine(halo: CommandLine) -> Iterator[Machine]:
         yield machine
 
 
-@pytest.mark.nightly
 def test_jars_and_setup_are_prepared_once_read_only_and_part_of_the_run(machine: Machine) -> None:
     machine.files[JAR_PATH] = JAR
     needs = {"maven": "org.example:tool:1.0", "setup": 'cat "$CLASSPATH" * >"$PREBUILT/made"', "setup_files": "seen"}
@@ -101,7 +100,6 @@ def test_a_run_says_what_is_not_prepared_and_downloads_nothing(machine: Machine)
     assert not machine.asked
 
 
-@pytest.mark.nightly
 def test_a_wrong_checksum_costs_only_its_problem_and_is_tried_again(machine: Machine) -> None:
     machine.files[JAR_PATH] = b"PK forged"
     pinned = {"maven": f"org.example:tool:1.0#{hashlib.sha256(JAR).hexdigest()}"}
@@ -155,7 +153,6 @@ def test_npm_packages_come_from_the_registry_and_run_no_script(machine: Machine,
     assert not (tmp_path / "ran").exists()
 
 
-@pytest.mark.nightly
 @pytest.mark.skipif(shutil.which("cargo") is None, reason="needs cargo")
 def test_crates_are_vendored_so_that_plain_cargo_finds_them(machine: Machine) -> None:
     manifest = '[package]\nname = "{}"\nversion = "1.0.0"\nedition = "2024"\n'

@@ -23,7 +23,7 @@ from support.episodes.agents import FIX, project, scripted
 from support.patience import LONG_S, SOON_S
 from support.servers.serving import serving
 
-pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("sandbox")]
+pytestmark = [pytest.mark.nightly, pytest.mark.usefixtures("sandbox")]
 
 ADD = {"id": "add", "prompt": "Write add(a, b) [add].", "language": "python", "tests": "assert add(1, 2) == 3"}
 PROBLEMS = [project("a", hidden=["check.py"]), ADD, project("broken", reference={"twice.py": "raise ValueError\n"})]
@@ -153,7 +153,6 @@ def test_a_cancelled_command_ends_and_its_episode_continues(environment: hf.Envi
     asyncio.run(play())
 
 
-@pytest.mark.nightly
 def test_commands_that_only_wait_hold_up_no_other_episode() -> None:
     async def play(own: hf.Environment) -> None:
         last, *others = await asyncio.gather(*(own.aopen("add") for _ in range(EPISODES_PER_HOST + 2)))
@@ -197,7 +196,6 @@ def test_a_rollout_for_trl_has_one_tool_and_no_reward_after_a_failure(environmen
     asyncio.run(train())
 
 
-@pytest.mark.nightly
 @pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
 def test_a_fork_and_a_pickled_copy_have_their_own_processes(environment: hf.Environment) -> None:
     def solves(own: hf.Environment) -> bool:
@@ -228,7 +226,7 @@ episodes[-1].run("sleep 100")
 """
 
 
-@pytest.mark.parametrize("victims", ["caller", pytest.param("caller and environment", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("victims", ["caller", "caller and environment"])
 def test_episodes_that_nobody_closes_are_removed_also_after_sigkill(tmp_path: Path, victims: str) -> None:
     command, env = [sys.executable, "-c", _LEAVES_EPISODES], {**os.environ, "TMPDIR": str(tmp_path)}
     with subprocess.Popen(command, env=env, stdout=subprocess.PIPE) as caller:
@@ -272,7 +270,6 @@ def test_a_wrong_id_or_command_is_a_user_error(environment: hf.Environment) -> N
 
 
 @pytest.mark.engines("trl")
-@pytest.mark.nightly
 @pytest.mark.filterwarnings("ignore:You are using 'environment_factory'", "ignore::FutureWarning")
 def test_trl_plays_episodes_that_pass_and_fail_with_the_tool_of_a_run() -> None:
     from transformers.utils import get_json_schema

@@ -22,7 +22,7 @@ from halo_forge.cli import STOPPED
 from support.episodes.agents import FIX, project
 from support.patience import LONG_S, SOON_S
 
-pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("sandbox")]
+pytestmark = [pytest.mark.nightly, pytest.mark.usefixtures("sandbox")]
 
 SESSIONS, IDLE_S = 2, 3
 
@@ -75,6 +75,7 @@ class Rollout:
         return self.post("verify", {**self.row, "response": {"output": []}})
 
 
+@pytest.mark.extended
 def test_a_session_gets_observations_and_one_reward(server: httpx2.Client) -> None:
     row = json.loads(server.get("/rows").text.splitlines()[0])
     asked = row["responses_create_params"]
@@ -130,6 +131,7 @@ def test_the_folder_for_nemo_gym_has_the_servers_address_and_rows_but_not_its_to
     assert not any("secret" in text for text in texts.values())
 
 
+@pytest.mark.extended
 def test_a_failure_is_an_http_error_and_never_a_reward(server: httpx2.Client) -> None:
     broken = Rollout(server, "broken")
     assert broken.post("bash", {"command": FIX}).status_code == 503
@@ -181,7 +183,6 @@ def test_an_option_for_sessions_needs_problems(halo: CommandLine) -> None:
     assert "add --prompts" in halo("serve", "--port", "0", "--sessions", "5").complaint
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("sandbox_name", ["strict", "confined"])
 def test_256_sessions_at_once_get_their_rewards(tmp_path: Path, sandbox_name: str) -> None:
     with serving_episodes(tmp_path, "--sandbox", sandbox_name) as server, ThreadPoolExecutor(256) as threads:

@@ -37,7 +37,7 @@ from support.problems.instances import (
 )
 from support.servers.serving import serving
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 SCORE = ("benchmark", "score", "preds.jsonl", "-p", "set.jsonl", "-o", "r.json", "--no-hardware-metrics")
 WINDOWS_NAME = "diff --git a/GIT~1/a b/GIT~1/a\nnew file mode 100644\n--- /dev/null\n+++ b/GIT~1/a\n@@ -0,0 +1 @@\n+a\n"
@@ -109,7 +109,6 @@ def answers(shapes: Shapes) -> dict[str, tuple[str | None, str]]:
     }
 
 
-@pytest.mark.nightly(cases=["confined"])
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_patches_get_their_verdicts(halo: CommandLine, machine: Machine, sandbox: str) -> None:
     given = answers(machine.shapes)
@@ -166,7 +165,6 @@ def test_an_instance_that_cannot_be_trusted_is_not_judged(halo: CommandLine, mac
     assert (halo.directory / "results/set.keep.txt").read_text().split() == ["acme__shapes-1"]
 
 
-@pytest.mark.nightly
 def test_only_instances_with_a_prediction_are_set_up(halo: CommandLine, machine: Machine) -> None:
     shapes = machine.shapes
     env = {"XDG_CACHE_HOME": str(halo.directory / "cache")}
@@ -201,7 +199,6 @@ def test_a_test_that_does_not_exist_is_the_records_fault(halo: CommandLine, mach
         assert first_line.endswith("which is never run; did you mean 'tests/test_shapes.py::test_long'?")
 
 
-@pytest.mark.nightly
 def test_a_failed_check_names_what_the_tests_lacked(halo: CommandLine, machine: Machine) -> None:
     shapes = machine.shapes
     offline = f"import errno, os\n{BUG.splitlines()[0]}\n    raise OSError(os.strerror(errno.ENETUNREACH))\n"
@@ -216,7 +213,6 @@ def test_a_failed_check_names_what_the_tests_lacked(halo: CommandLine, machine: 
     assert second.endswith("::test_units' did not run; the log says that these were not found: pint")
 
 
-@pytest.mark.nightly
 def test_predictions_keep_their_models_and_missing_ones_are_counted(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", *map(machine.shapes.record, (1, 2, 3)))
     halo.write("preds.jsonl", prediction("", 1), {**prediction("", 2), "model_name_or_path": "other"})
@@ -237,7 +233,6 @@ def test_a_record_of_ones_own_without_an_environment_asks_for_one(halo: CommandL
     assert "judge it in an environment of yours with --python ENV" in machine.run(halo, *SCORE).complaint
 
 
-@pytest.mark.nightly
 def test_common_mistakes_in_a_script_are_named(halo: CommandLine, machine: Machine) -> None:
     quiet = machine.shapes.record(2)
     quiet["eval_script"] = quiet["eval_script"].replace("-rA", "-q")
@@ -273,7 +268,6 @@ def test_a_run_is_compared_with_published_reports(halo: CommandLine, machine: Ma
     assert "has none of the repositories" in halo("benchmark", "compare", "r.json", "other").complaint
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machine: Machine, sandbox: str) -> None:
     halo.write("set.jsonl", machine.shapes.record())
@@ -299,7 +293,6 @@ def test_an_agent_works_in_the_commit_and_finds_no_fix(halo: CommandLine, machin
     assert "git ignores them: a.log" in sample["detail"]
 
 
-@pytest.mark.nightly
 def test_a_program_is_asked_for_a_change_unless_its_run_started_without(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record())
     (halo.directory / "ask.toml").write_text(ONE_QUESTION)
@@ -313,7 +306,6 @@ def test_a_program_is_asked_for_a_change_unless_its_run_started_without(halo: Co
     assert "changing the source code" in server.asked[-1].body["messages"][-1]["content"]
 
 
-@pytest.mark.nightly
 def test_a_server_judges_instances(halo: CommandLine, machine: Machine) -> None:
     halo.write("set.jsonl", machine.shapes.record())
     halo.write("preds.jsonl", prediction(machine.shapes.patch({SOURCE: FIXED})), prediction("x"))
@@ -324,7 +316,6 @@ def test_a_server_judges_instances(halo: CommandLine, machine: Machine) -> None:
     assert [line["outcome"] for line in verdicts(halo)] == ["accepted", "bad_edit"]
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("row", THREE_ROWS)
 def test_verdicts_are_the_same_in_a_container(row: str) -> None:
     program = f"""
@@ -345,7 +336,6 @@ json.dump([prediction(patch) for patch in patches], open("preds.jsonl", "w"))
     assert (result["run"]["sandbox"]["tier"], result["outcomes"]) == ("confined", {"accepted": 1, "wrong_answer": 1})
 
 
-@pytest.mark.nightly
 def test_a_full_disk_is_one_line(halo: CommandLine, machine: Machine) -> None:
     if os.geteuid() != 0:
         pytest.skip("mounting a small disk takes root")
@@ -371,7 +361,6 @@ def kill_when(process: subprocess.Popen[str], has_happened: Callable[[], bool]) 
     process.communicate()
 
 
-@pytest.mark.nightly
 def test_an_environment_is_built_once_despite_kills_and_a_second_run(halo: CommandLine, machine: Machine) -> None:
     try:
         httpx2.head("https://conda.anaconda.org/conda-forge/noarch/repodata.json", timeout=10)

@@ -18,7 +18,7 @@ from support.episodes.agents import FIX, project, scripted
 from support.problems.commit_tasks import needs
 from support.servers.serving import Act, Body, serving
 
-pytestmark = [pytest.mark.extended, needs("git")]
+pytestmark = [pytest.mark.nightly, needs("git")]
 
 RULES = "# Rules\n\nA function that is called twice multiplies by two.\n"
 HIDING = {"editable": ["twice.*", "new.py", "*.md", "*.txt"], "hidden": ["check.py"]}
@@ -40,6 +40,7 @@ def rules(tmp_path: Path) -> Path:
     return folder
 
 
+@pytest.mark.extended
 def test_the_files_are_in_the_workspace_and_never_in_the_patch(rules: Path, tmp_path: Path) -> None:
     (rules / "CLAUDE.md").symlink_to("AGENTS.md")
     (rules / "twice.txt").write_text("new\n")
@@ -85,7 +86,6 @@ def test_a_submitted_patch_loses_the_files_too() -> None:
     assert shell.answer(rules + fix).text == fix
 
 
-@pytest.mark.nightly
 def test_a_suite_pairs_the_variants_of_a_model(rules: Path, halo: CommandLine) -> None:
     def obey(body: Body) -> str:
         return FIX if RULES in body["messages"][-1]["content"] else "ls"

@@ -14,7 +14,7 @@ from support.runs.running import problem
 from support.servers.serving import serving
 from support.servers.writer import Writer, prose
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 WRITERS = {"brief": Writer(), "thinker": Writer(prose(600)), "capped": Writer(prose(600), cap=512)}
 
@@ -32,6 +32,7 @@ def measure(url: str, model: str, **settings: int) -> None:
     hf.run(f"{url}#{model}", "p.jsonl", greedy=True, output=f"{model}.json", time_limit=3, **settings)
 
 
+@pytest.mark.extended
 def test_a_gate_stays_undecided_and_its_command_finishes_the_answers(halo: CommandLine, url: str) -> None:
     measure(url, "thinker", max_tokens=100)
     measure(url, "brief")
@@ -44,7 +45,6 @@ def test_a_gate_stays_undecided_and_its_command_finishes_the_answers(halo: Comma
     assert "they scored the same" in hf.compare("thinker.json", "brief.json").headline
 
 
-@pytest.mark.nightly
 def test_a_limit_is_a_part_of_the_question_only_if_the_user_chose_it(halo: CommandLine, url: str) -> None:
     for model in ("thinker", "brief"):
         measure(url, model, max_tokens=512)

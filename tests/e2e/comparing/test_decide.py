@@ -10,7 +10,7 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 PROBLEMS = 48
 RIGHT, WRONG = "```python\nx = 1\n```", "```python\nx = (\n```"
@@ -38,6 +38,7 @@ def decide(halo: CommandLine, first: str, second: str, *options: str) -> Answer:
     return halo("benchmark", "decide", *words, "--prompts", "set.jsonl", "--no-hardware-metrics", *options)
 
 
+@pytest.mark.extended
 def test_a_clear_loss_ends_at_the_first_look_and_compare_allows_for_that(ready: CommandLine) -> None:
     answer = decide(ready, "good", "poor", "--output", "out", "--html", "report.html")
     assert answer.status == 0, answer.err
@@ -72,7 +73,6 @@ def test_the_folder_keeps_its_baseline_whatever_the_names_are(ready: CommandLine
     assert ready("benchmark", "compare", "out", *gate).status == 1
 
 
-@pytest.mark.nightly
 def test_it_gives_up_when_more_samples_cannot_help(ready: CommandLine) -> None:
     answer = decide(ready, "even", "odd", "--limit", "10")
     assert answer.status == 4, answer.err
@@ -80,7 +80,6 @@ def test_it_gives_up_when_more_samples_cannot_help(ready: CommandLine) -> None:
     assert "needs more problems" in answer.out
 
 
-@pytest.mark.nightly
 def test_a_baseline_that_exists_is_used_and_left_as_it_is(ready: CommandLine) -> None:
     run = ("benchmark", "run", "--model", "scripted:poor.jsonl", "--prompts", "set.jsonl", "--samples", "2")
     assert ready(*run).status == 0
@@ -103,7 +102,6 @@ def test_a_baseline_that_exists_is_used_and_left_as_it_is(ready: CommandLine) ->
     assert [file.read_bytes() for file in files] == before
 
 
-@pytest.mark.nightly
 def test_from_python_with_functions_and_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     asked: list[str] = []
@@ -156,7 +154,6 @@ def test_a_mistake_is_one_line_before_any_sample(ready: CommandLine, options: tu
     assert not (ready.directory / "results").exists()
 
 
-@pytest.mark.nightly
 def test_too_few_problems_are_named_before_the_first_sample(ready: CommandLine) -> None:
     answer = decide(ready, "good", "poor", "--limit", "6", "--output", "out")
     assert answer.status == 4

@@ -14,7 +14,7 @@ from support.judge.environments import make_environment
 from support.problems.commit_tasks import lines_of, needs, play
 from support.problems.histories import commit, write
 
-pytestmark = [pytest.mark.extended, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
+pytestmark = [pytest.mark.nightly, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 
 TOKEN = "tok-5f2a91c7e0"
 _APP = "import os\nMODE, TOKEN = open('.env.test').read(), os.environ['SHOP_TOKEN']\nopen('logs/app', 'w')\n"
@@ -38,7 +38,6 @@ def start(halo: CommandLine, files: dict[str, str]) -> tuple[Path, dict[str, str
     return repository, {"VIRTUAL_ENV": str(halo.directory / "active"), "SHOP_TOKEN": TOKEN}
 
 
-@pytest.mark.nightly
 @needs("node")
 def test_each_commit_gets_its_own_runner_and_the_settings_that_were_asked_for(halo: CommandLine) -> None:
     front = {"web/package.json": '{"scripts": {"test": "node --test"}}', "web/menu.js": "module.exports = 1;\n"}
@@ -79,7 +78,6 @@ def test_each_commit_gets_its_own_runner_and_the_settings_that_were_asked_for(ha
     ]
 
 
-@pytest.mark.nightly
 def test_a_mock_of_the_new_call_costs_the_commit_and_data_check_names_such_a_stored_task(halo: CommandLine) -> None:
     repository, shell = start(halo, {"app.py": "MODE = 1\n"})
     test = "    def test_logs(self):\n        with unittest.mock.patch('glob.glob', return_value=[1]):\n"

@@ -16,7 +16,7 @@ from support.judge.environments import add_pytest, make_environment
 from support.problems.commit_tasks import lines_of, needs, play
 from support.problems.histories import commit, git, write
 
-pytestmark = [pytest.mark.extended, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
+pytestmark = [pytest.mark.nightly, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 
 _TAP = """. ./numbers.sh
 for name in %s; do
@@ -94,7 +94,6 @@ def test_tests_may_print_megabytes(halo: CommandLine) -> None:
     assert lines_of(problems / "problems.jsonl")[name]["repo_commit"]["tests_to_fix"] == ["one"]
 
 
-@pytest.mark.nightly
 def test_visible_tests_need_no_message_and_are_not_compared_with_hidden_ones(halo: CommandLine) -> None:
     repository = halo.directory / "project"
     define(repository, "Start", "zero")
@@ -109,7 +108,6 @@ def test_visible_tests_need_no_message_and_are_not_compared_with_hidden_ones(hal
     assert (answer.status, "the tests that judge an agent" in answer.err) == (2, True), answer.err
 
 
-@pytest.mark.nightly
 @needs("node")
 def test_a_workspaces_package_is_tested_by_its_script_after_a_build(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"
@@ -130,7 +128,6 @@ def test_a_workspaces_package_is_tested_by_its_script_after_a_build(halo: Comman
     assert (outputs[0].startswith("exit status 0"), record["passed"]) == (True, True)
 
 
-@pytest.mark.nightly
 @needs("cmake")
 def test_cmake_builds_each_answer_and_keeps_its_own_list_of_tests(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"
@@ -152,7 +149,6 @@ def test_cmake_builds_each_answer_and_keeps_its_own_list_of_tests(halo: CommandL
     assert play(problems, name, [forged], tmp_path)[1]["outcome"] == "compile_error"
 
 
-@pytest.mark.nightly
 @needs("gcc")
 def test_an_installed_extension_is_hidden_and_built_again(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"
@@ -173,7 +169,6 @@ def test_an_installed_extension_is_hidden_and_built_again(halo: CommandLine, tmp
     assert play(problems, name, ["sed -i 's/, 1)/, 2)/' a.c"], tmp_path)[1]["passed"]
 
 
-@pytest.mark.nightly
 def test_a_set_survives_an_updated_package_and_names_the_tasks_that_it_breaks(halo: CommandLine) -> None:
     repository, packages = halo.directory / "project", make_environment(halo.directory / "env")
     add_pytest(packages)

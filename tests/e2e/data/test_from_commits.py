@@ -27,7 +27,7 @@ from support.judge.environments import add_pytest, make_environment
 from support.problems.commit_tasks import needs, play
 from support.problems.histories import commit, git, write
 
-pytestmark = [pytest.mark.extended, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
+pytestmark = [pytest.mark.nightly, pytest.mark.skipif(shutil.which("git") is None, reason="needs git")]
 
 SECRET = "58213"  # only hidden tests have it
 MARK = "the-real-fix"  # only the references and their copies have it
@@ -145,6 +145,7 @@ def test_flaky_tests_and_those_that_need_an_unstated_text_are_dropped(made: Made
     assert all("test_luck" in name for name in dropped["flaky"])
 
 
+@pytest.mark.extended
 def test_a_task_has_its_commit_and_a_prompt_with_only_the_message_and_the_signatures(made: Made) -> None:
     (problem,) = load_problems(str(made.path), since="2025-12", until="2025-12").problems
     commit_hash, parent_time = git(made.halo.directory / "calc", "log", "-2", "--format=%H %ct").split()[::3]
@@ -169,8 +170,7 @@ def steady(made: Made, tmp_path: Path) -> Path:
     return tmp_path / "steady"
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize("sandbox", ["strict", pytest.param("confined", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_an_agent_runs_the_old_tests_finds_no_answer_and_passes_with_its_own(
     made: Made, steady: Path, tmp_path: Path, sandbox: str
 ) -> None:
@@ -190,7 +190,6 @@ def test_an_answer_fails_if_it_breaks_an_old_test_or_loads_an_installed_copy(
         assert play(steady, made.ids["half"], [command], tmp_path)[1]["passed"] is False
 
 
-@pytest.mark.nightly
 def test_data_check_keeps_the_task(steady: Path, halo: CommandLine) -> None:
     answer = halo("data", "check", str(steady))
     assert (answer.status, "1 of 1 problem worth keeping" in answer.out) == (0, True), answer.out
@@ -235,7 +234,6 @@ def only_task(halo: CommandLine, *words: str, env: dict[str, str] | None = None)
     return halo.directory / "mine"
 
 
-@pytest.mark.nightly
 @needs("node")
 def test_a_test_command_gets_node_modules_without_the_installed_copy(halo: CommandLine, tmp_path: Path) -> None:
     repository = halo.directory / "project"
@@ -262,7 +260,6 @@ def test_a_test_command_gets_node_modules_without_the_installed_copy(halo: Comma
     assert record["passed"]
 
 
-@pytest.mark.nightly
 @needs("go")
 def test_go_takes_modules_from_the_cache_without_the_projects_own(halo: CommandLine, tmp_path: Path) -> None:
     repository, cache = halo.directory / "project", halo.directory / "modules"
@@ -315,7 +312,6 @@ def mirror_with_a_crate(directory: Path, manifest: str) -> Iterator[str]:
             server.shutdown()
 
 
-@pytest.mark.nightly
 @needs("cargo")
 @pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_rusts_unit_tests_judge_an_answer_and_cargos_token_is_hidden(
@@ -349,7 +345,6 @@ def test_rusts_unit_tests_judge_an_answer_and_cargos_token_is_hidden(
     assert play(problems, name, [weakens_the_test], tmp_path, sandbox=sandbox)[1]["passed"] is False
 
 
-@pytest.mark.nightly
 @needs("npm")
 def test_a_project_with_npm_packages_runs_vitest_in_the_judge_and_in_the_workspace(
     halo: CommandLine, tmp_path: Path

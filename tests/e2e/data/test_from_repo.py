@@ -17,7 +17,7 @@ from halo_forge.problems import load_problems
 from support.judge.environments import make_environment
 from support.problems.repositories import FILES, SECRET, Shop, make_shop, write_files
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 
 @dataclass(frozen=True)
@@ -96,7 +96,6 @@ def test_a_run_finds_the_environment_and_shows_what_is_marked(made: Made) -> Non
     assert stored["shop.text.words"]["original"].startswith("def words(text):")
 
 
-@pytest.mark.nightly
 def test_a_second_try_from_python(made: Made, tmp_path: Path) -> None:
     def model(messages: list[dict[str, str]]) -> str:
         is_told = "test_shout" in messages[-1]["content"]
@@ -154,7 +153,6 @@ def test_an_environment_that_lacks_something_gets_one_line(made: Made, halo: Com
     assert "No module named 'absent'" in halo(*words, str(made.shop.environment)).complaint
 
 
-@pytest.mark.nightly
 @pytest.mark.skipif(shutil.which("git") is None, reason="needs git")
 def test_since_keeps_the_functions_whose_whole_body_is_newer(made: Made, halo: CommandLine) -> None:
     project = halo.directory / "project"
@@ -180,7 +178,6 @@ def test_since_keeps_the_functions_whose_whole_body_is_newer(made: Made, halo: C
     assert {str(file.relative_to(tree)) for file in tree.rglob("*") if file.is_file()} == {*FILES, ".gitignore"}
 
 
-@pytest.mark.nightly
 def test_a_set_without_problems_is_known_as_such(made: Made, halo: CommandLine) -> None:
     tests = b"import a\ndef test_f():\n    a.f()\n"
     write_files(halo.directory / "project", {"a.py": b'def f():\n    """F."""\n    return 1\n', "test_a.py": tests})
@@ -188,7 +185,6 @@ def test_a_set_without_problems_is_known_as_such(made: Made, halo: CommandLine) 
     assert "there is no problem in it" in halo("data", "check", "new").complaint
 
 
-@pytest.mark.nightly
 def test_from_python_it_resumes_the_set_and_a_run_takes_what_it_returns(
     made: Made, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -250,7 +246,6 @@ def test_broken():
 }
 
 
-@pytest.mark.nightly
 def test_a_prompt_has_the_inherited_docstring_and_the_exceptions_that_tests_expect(
     made: Made, halo: CommandLine
 ) -> None:
@@ -277,7 +272,7 @@ def test_the_limits_of_meson_python_and_uv_are_named(made: Made, halo: CommandLi
     assert "uv pip install --python" in halo("data", "from-repo", "store", "--python", "bare", "-o", "set").err
 
 
-@pytest.mark.parametrize("sandbox", ["strict", pytest.param("confined", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("sandbox", ["strict", "confined"])
 def test_an_agent_can_run_the_project_and_finds_neither_tests_nor_original(
     made: Made, sandbox: str, tmp_path: Path
 ) -> None:
@@ -298,7 +293,6 @@ def test_an_agent_can_run_the_project_and_finds_neither_tests_nor_original(
     assert record["passed"]
 
 
-@pytest.mark.nightly
 def test_a_completion_model_fills_a_body_from_a_part_of_its_file(made: Made) -> None:
     assert made.again("-o", "gaps", "--fill-in", "64", "--limit", "2").status == 0
     assert "was made with other --fill-in" in made.again("-o", "gaps").complaint

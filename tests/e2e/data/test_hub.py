@@ -17,7 +17,7 @@ from e2e.conftest import CommandLine
 from halo_forge.problems.sets.benchmarks import BENCHMARKS
 from support.servers.loopback_hub import REVISION, hub_with
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 MBPP_PLUS = Path(__file__).parents[2] / "golden" / "formats" / "mbpp-plus-hub.jsonl"
 
@@ -84,7 +84,6 @@ def test_a_benchmark_by_its_name_is_run_with_the_hub_and_then_without(halo: Comm
         assert (problems["source"], problems["revision"]) == (benchmark.repository, benchmark.revision)
 
 
-@pytest.mark.nightly
 def test_a_gguf_model_by_its_type_is_run_with_the_hub_and_then_without(halo: CommandLine, small_file: Path) -> None:
     command = (
         "benchmark", "run", "--model", "hf.co/org/Small-GGUF:Q4_1", "--prompts", "composed", "--limit", "1", "--greedy",

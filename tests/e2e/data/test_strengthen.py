@@ -11,7 +11,7 @@ from halo_forge.problems import load_problems
 from halo_forge.types import JSONObject
 from support.runs.running import problem, read_lines
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 
 def function(name: str, body: str, tests: str) -> JSONObject:

@@ -28,7 +28,7 @@ from support.problems.histories import commit, write
 from support.servers.serving import serving
 from support.system.ray_cluster import ADDRESS, RayCluster, can_be_started, kill, ray_cluster
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 HUMANEVAL = load_problems("humaneval").problems
 WITH_RANDOM_INPUTS = {problem.id for problem in HUMANEVAL if "random" in (problem.tests or "")}
@@ -105,9 +105,8 @@ def stop_and_find_nothing_left(cluster: RayCluster, started: subprocess.Popen[by
         time.sleep(0.05)
 
 
-@pytest.mark.nightly
 @pytest.mark.engines
-@pytest.mark.parametrize("count", [600, pytest.param(2000, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("count", [600, 2000])
 def test_machines_that_are_lost_and_join_change_no_verdict(
     halo: CommandLine, cluster: RayCluster, judged_locally: Callable[[int], CommandLine], count: int
 ) -> None:
@@ -130,14 +129,9 @@ def test_machines_that_are_lost_and_join_change_no_verdict(
     assert sum(spread["run"]["cluster"]["machines"].values()) == count
 
 
-@pytest.mark.nightly
 @pytest.mark.engines
-@pytest.mark.parametrize(
-    "then", [pytest.param((), id="alone"), pytest.param(("--cluster", ADDRESS), id="again", marks=pytest.mark.nightly)]
-)
-@pytest.mark.parametrize(
-    "how", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.nightly), signal.SIGKILL]
-)
+@pytest.mark.parametrize("then", [pytest.param((), id="alone"), pytest.param(("--cluster", ADDRESS), id="again")])
+@pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 def test_a_stopped_run_leaves_nothing_and_goes_on_with_or_without_the_cluster(
     halo: CommandLine,
     cluster: RayCluster,
@@ -166,7 +160,6 @@ def test_a_stopped_run_leaves_nothing_and_goes_on_with_or_without_the_cluster(
 
 
 @pytest.mark.engines
-@pytest.mark.nightly
 @pytest.mark.usefixtures("cluster")  # which skips the test without Ray
 def test_a_run_whose_head_is_gone_says_how_to_resume(halo: CommandLine) -> None:
     write_samples(halo, 600)
@@ -208,7 +201,6 @@ def test_a_model_is_measured_like_without_a_cluster(halo: CommandLine, cluster: 
 
 
 @pytest.mark.engines
-@pytest.mark.nightly
 def test_a_machine_with_another_halo_forge_is_left_out(halo: CommandLine, cluster: RayCluster) -> None:
     other = halo.directory / "other"
     shutil.copytree(Path(halo_forge.__file__).parent, other / "halo_forge")
@@ -249,6 +241,7 @@ def answered_requests(address: str) -> int:
     return sum(map(int, re.findall(r'requests_total\{path="/verdicts",status="200"\} (\d+)', metrics)))
 
 
+@pytest.mark.extended
 def test_servers_judge_like_this_machine(halo: CommandLine) -> None:
     write_samples(halo, 400)
     assert halo(*SCORE, "local.json").status == 0
@@ -283,7 +276,6 @@ def write_project(halo: CommandLine) -> tuple[str, ...]:
     return ("benchmark", "score", "samples.jsonl", "-p", "p.jsonl", "--k", "1", "-o", "r.json", "--cluster")
 
 
-@pytest.mark.nightly
 def test_a_server_judges_projects_once_its_owner_has_prepared_them(halo: CommandLine) -> None:
     score, there = write_project(halo), {"XDG_CACHE_HOME": str(halo.directory / "cache")}
     with judge_server(env=there) as (address, _):
@@ -295,7 +287,6 @@ def test_a_server_judges_projects_once_its_owner_has_prepared_them(halo: Command
 
 
 @pytest.mark.engines
-@pytest.mark.nightly
 def test_a_node_prepares_its_own_dependencies(halo: CommandLine, cluster: RayCluster) -> None:
     score, cache = write_project(halo), halo.directory / "cache"
     for node in cluster.nodes:
@@ -319,7 +310,6 @@ def test_servers_that_judge_otherwise_are_refused(halo: CommandLine) -> None:
     assert "no machine of the cluster can judge" in answer.complaint
 
 
-@pytest.mark.nightly(cases=["auto", "here"])
 @pytest.mark.parametrize(
     ("address", "says"),
     [("127.0.0.1:1", "nothing answers there"), ("here", "give HOST:PORT"), ("auto", "no Ray runs on this machine")],
@@ -360,19 +350,16 @@ def assert_later_tries_go_on_from_the_first(halo: CommandLine, run: Callable[...
     assert all("both: failed" in line["feedback"] for line in halo.lines("x.tries/errors-2.samples.jsonl"))
 
 
-@pytest.mark.nightly
 def test_a_server_judges_later_tries(halo: CommandLine) -> None:
     with judge_server() as (address, _):
         assert_later_tries_go_on_from_the_first(halo, halo, address)
 
 
-@pytest.mark.nightly
 @pytest.mark.engines
 def test_a_ray_cluster_judges_later_tries(halo: CommandLine, cluster: RayCluster) -> None:
     assert_later_tries_go_on_from_the_first(halo, partial(cluster.halo, halo.directory), "auto")
 
 
-@pytest.mark.nightly
 def test_a_server_judges_the_patches_of_an_agent(halo: CommandLine) -> None:
     halo.write("p.jsonl", project("a", hidden=["check.py"]), project("b"))
     scripts = {
@@ -460,7 +447,6 @@ def test_the_commands_of_an_agent_run_on_the_nodes(halo: CommandLine, cluster: R
 
 
 @pytest.mark.engines
-@pytest.mark.nightly
 def test_the_episodes_of_a_lost_node_continue_on_another(halo: CommandLine, cluster: RayCluster) -> None:
     halo.write("p.jsonl", *map(project, "abcd"))
     with named_nodes(cluster, first={}, second={}) as nodes:
@@ -473,7 +459,6 @@ def test_the_episodes_of_a_lost_node_continue_on_another(halo: CommandLine, clus
 
 
 @pytest.mark.engines
-@pytest.mark.nightly
 def test_a_trainers_episode_on_a_lost_node_gets_no_reward(halo: CommandLine, cluster: RayCluster) -> None:
     halo.write("p.jsonl", project("a"))
     with named_nodes(cluster, first={}, second={}) as nodes:
@@ -482,7 +467,6 @@ def test_a_trainers_episode_on_a_lost_node_gets_no_reward(halo: CommandLine, clu
 
 
 @pytest.mark.engines
-@pytest.mark.nightly
 @pytest.mark.skipif(shutil.which("node") is None, reason="needs node")
 def test_a_node_without_the_packages_of_a_commit_is_left_out(halo: CommandLine, cluster: RayCluster) -> None:
     repository = halo.directory / "project"

@@ -15,7 +15,7 @@ from halo_forge.sandbox.base import Tier
 from support.system.container import in_container, why_not
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 TESTS = Path(__file__).parents[2]
 ROWS = ["root", "user", "user-abi-1", "root-without-landlock"]
@@ -79,13 +79,11 @@ def test_a_workspace(row: str) -> None:
     )
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("row", ROWS)
 def test_everything_about_workspaces(row: str) -> None:
     passes(row, TESTS / "contract/sandboxes/test_workspace.py")
 
 
-@pytest.mark.nightly
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("row", ROWS)
 @pytest.mark.parametrize(
@@ -101,7 +99,7 @@ def test_all_goldens_and_hostile_programs(row: str, pattern: str) -> None:
     passes(row, *sorted(TESTS.glob(pattern)))
 
 
-@pytest.mark.parametrize("row", ["root", *(pytest.param(row, marks=pytest.mark.nightly) for row in ROWS[1:])])
+@pytest.mark.parametrize("row", ROWS)
 def test_a_run_says_and_records_which_sandbox_it_took(row: str) -> None:
     done = score(row)
     assert "programs run in the confined sandbox" in done.stderr
@@ -122,14 +120,12 @@ def test_refusals(row: str, options: tuple[str, ...], why: str) -> None:
     assert why in done.stderr
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("row", THREE_ROWS)
 def test_judge_and_serve(row: str) -> None:
     done = run(row, sys.executable, "-c", JUDGE_AND_SERVE)
     assert done.stdout == "1.0 0.0\n42\n", done.stderr
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("row", THREE_ROWS)
 @pytest.mark.engines("ray")
 def test_a_ray_node(row: str) -> None:
@@ -147,7 +143,6 @@ def test_a_ray_node(row: str) -> None:
     assert (sum(result["run"]["cluster"]["machines"].values()), result["pass_at_k"]["1"]) == (2, 0.5)
 
 
-@pytest.mark.nightly
 def test_doctor_says_what_differs() -> None:
     done = run("root-without-landlock", HALO_FORGE, "doctor")
     assert done.returncode == 0
@@ -155,6 +150,7 @@ def test_doctor_says_what_differs() -> None:
         assert words in done.stdout
 
 
+@pytest.mark.extended
 def test_a_run_moves_between_the_sandboxes_and_results_are_compared(halo: CommandLine) -> None:
     halo.write("problems.jsonl", PROBLEM)
     halo.write("samples.jsonl", {"task_id": "add", "solution": RIGHT})

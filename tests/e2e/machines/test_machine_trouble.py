@@ -22,7 +22,7 @@ from support.servers.serving import serving
 from support.system.cgroups import limited_group
 from support.system.machine import require_sandbox
 
-pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("tier")]
+pytestmark = [pytest.mark.nightly, pytest.mark.usefixtures("tier")]
 
 _START = f"""
 import json, os, subprocess, sys, tempfile
@@ -70,7 +70,6 @@ def in_group(group: Path) -> tuple[str, ...]:
     return "sh", "-c", 'echo 0 >"$0/cgroup.procs" && exec "$@"', str(group)
 
 
-@pytest.mark.nightly(after=1)
 def test_an_episode_that_fills_the_disk_fails_and_the_others_do_not(on_small_disk: tuple[str, ...]) -> None:
     script = """
 with environment() as own:
@@ -87,6 +86,7 @@ with environment() as own:
     assert on_full_disk.startswith("the disk of the temporary directory is full")
 
 
+@pytest.mark.extended
 @pytest.mark.nightly(after=1)
 def test_a_single_answer_whose_file_does_not_fit_is_not_wrong(on_small_disk: tuple[str, ...]) -> None:
     script = """
@@ -102,7 +102,6 @@ print(json.dumps(scores))
     assert printed(script, *on_small_disk) == [[1.0, None if writes_to_disk else 1.0]]
 
 
-@pytest.mark.nightly(after=1)
 def test_a_run_names_the_disk_and_plays_the_episode_again_on_a_larger_one(
     halo: CommandLine, on_small_disk: tuple[str, ...]
 ) -> None:
@@ -117,7 +116,6 @@ def test_a_run_names_the_disk_and_plays_the_episode_again_on_a_larger_one(
     assert halo.json("r.json")["passed"] == 1
 
 
-@pytest.mark.nightly(after=1)
 def test_an_episode_whose_command_is_killed_for_the_machines_memory_gets_no_verdict() -> None:
     script = """
 with environment() as own, own.open("a") as large, own.open("a") as small:
@@ -129,7 +127,6 @@ with environment() as own, own.open("a") as large, own.open("a") as small:
     assert (large[:29], small) == ("the machine ran out of memory", 1.0)
 
 
-@pytest.mark.nightly(after=1)
 def test_an_episode_that_gets_no_more_processes_gets_no_verdict() -> None:
     script = """
 with environment() as own, own.open("a") as many, own.open("a") as few:
@@ -141,7 +138,6 @@ with environment() as own, own.open("a") as many, own.open("a") as few:
     assert (many[:32], few) == ("the machine ran out of processes", 1.0)
 
 
-@pytest.mark.nightly(after=1)
 def test_time_in_which_everything_is_suspended_does_not_count() -> None:
     script = """
 from concurrent.futures import ThreadPoolExecutor

@@ -15,7 +15,7 @@ from support.patience import LONG_S
 from support.servers import services
 from support.servers.serving import Act, Body, Server, answer, error, prompt_of, serving
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 KEY = "sk-this-must-not-be-found-anywhere"
 PROBLEMS = [
@@ -76,7 +76,6 @@ def test_the_server_of_the_environment(halo: CommandLine, server: Server) -> Non
 
 
 @pytest.mark.parametrize("key", [None, "sk-another", KEY + "x"])
-@pytest.mark.nightly(after=1)
 def test_a_wrong_key(halo: CommandLine, server: Server, key: str | None) -> None:
     environment = {"OPENAI_API_KEY": KEY} if key is None else {"OPENAI_API_KEY": key, "OPENAI_BASE_URL": server.url}
     answered = halo("benchmark", "run", "--model", server.url, *SETTINGS, env=environment)
@@ -235,7 +234,6 @@ def test_model_name_names_the_result_and_the_served_name_identifies_the_run(halo
         assert "other settings" in halo(*command, "--model", f"{server.url}#other").complaint
 
 
-@pytest.mark.nightly
 def test_two_servers_with_one_name_keep_their_samples_in_a_decision(halo: CommandLine) -> None:
     def fails(number: int, body: Body) -> Act:
         return Act(answer(body, message={"content": "print('no')"}))

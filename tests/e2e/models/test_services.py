@@ -26,7 +26,7 @@ from support.servers.local_ollama import Model, Ollama
 from support.servers.serving import Act, Body, Server
 from support.servers.writer import Writer
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 SMALL = ("-p", "p.jsonl", "--greedy", "--no-hardware-metrics")
 PROGRAM = """\
@@ -91,7 +91,7 @@ def test_each_model_of_a_decision_gets_its_own_key(halo: CommandLine, mocks: Moc
     assert_own_keys(mocks, "openai", "anthropic")
 
 
-@pytest.mark.parametrize("names", [("ollama", "gemini", "groq"), pytest.param(SERVICES, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("names", [("ollama", "gemini", "groq"), SERVICES])
 def test_each_model_of_a_suite_gets_its_own_key(halo: CommandLine, mocks: Mocks, names: Collection[str]) -> None:
     answer = halo("benchmark", "suite", *(f"--model={name}:tiny" for name in names), *SMALL, "--limit", "1")
     assert answer.status == 0, answer.err

@@ -12,7 +12,7 @@ import pytest
 from e2e.conftest import CommandLine
 from halo_forge.cli.selftest import model, parts
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 # halo-forge ignores the software driver by its name. That driver takes up to half a minute to compile a shader, and
 # each size of a batch needs other shaders, as does flash attention.
@@ -44,7 +44,6 @@ def run(halo: CommandLine, more_options: str = "") -> str:
     return answer.err
 
 
-@pytest.mark.nightly
 def test_a_result_names_the_gpu_and_its_layers(halo: CommandLine) -> None:
     run(halo)
     result = halo.json("r.json")
@@ -60,8 +59,7 @@ def test_a_model_that_llama_cpp_leaves_on_the_cpu_is_reported_there(halo: Comman
     assert halo.json("r.json")["run"]["model"]["devices"] == [{"device": "CPU", "gpu_layers": 0, "layers": 3}]
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize("size", ["small", pytest.param("whole", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("size", ["small", "whole"])
 def test_its_tokens_agree_with_the_cpu(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: str) -> None:
     if size == "small":
         monkeypatch.setattr(parts, "LONG_PROMPTS", ())

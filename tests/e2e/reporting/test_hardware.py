@@ -15,7 +15,7 @@ from e2e.conftest import CommandLine
 from e2e.running.test_run import ADD, RUN, SAMPLES, schema
 from support.patience import LONG_S
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 no_gpu = pytest.mark.skipif(
     os.path.exists("/dev/nvidiactl") or os.path.exists("/dev/kfd"), reason="this machine has a GPU"
@@ -90,7 +90,6 @@ def test_the_same_command_again_changes_nothing(ready: CommandLine) -> None:
     (signal.SIGINT, "--hardware-metrics"), (signal.SIGKILL, "--hardware-metrics"),
     (signal.SIGINT, "--no-hardware-metrics"),
 ])  # fmt: skip
-@pytest.mark.nightly(after=1)
 def test_run_that_goes_on(ready: CommandLine, how: signal.Signals, first: str) -> None:
     slow = "import time\ntime.sleep(0.05)\ndef add(a, b):\n    return a + b  # {}\n"
     ready.write("samples.jsonl", *({**SAMPLES[0], "text": slow.format(n)} for n in range(60)))

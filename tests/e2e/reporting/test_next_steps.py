@@ -10,7 +10,7 @@ import pytest
 from e2e.conftest import Answer, CommandLine
 from e2e.running.test_run import ADD, schema
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 RUN = ("benchmark", "run", "--model", "scripted:answers.jsonl", "--prompts", "problems.jsonl")
 TEXTS = ("def add(a, b):\n    return a + b\n", "def add(a, b):\n    return a - b\n", "I do not", "def add(a,")
@@ -61,7 +61,6 @@ def test_thinking_that_was_cut_gets_more_room(halo: CommandLine) -> None:
     assert halo.json("x.json")["run"]["sampling"]["think_budget"] == 73_728
 
 
-@pytest.mark.nightly
 def test_the_demo_leads_to_a_real_benchmark(halo: CommandLine) -> None:
     """With as little of it as there can be."""
     halo.write("answers.jsonl", {"problem_id": "demo/02-sum", "text": "5050"})

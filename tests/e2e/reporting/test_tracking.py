@@ -19,7 +19,7 @@ from halo_forge.report.tracking.post import post
 from halo_forge.report.tracking.record import metrics_of
 from halo_forge.results.schema import Result
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 PROBLEMS = [
     {"id": "add", "prompt": "Write add(a, b).", "language": "python", "category": "math",
@@ -79,7 +79,6 @@ def tracked(halo: CommandLine) -> Tracked:
     return Tracked(halo)
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("tracker", TRACKERS)
 def test_a_result_is_logged_once(tracked: Tracked, tracker: str) -> None:
     answer = tracked.run("--track", tracker)
@@ -105,7 +104,6 @@ def test_a_result_is_logged_once(tracked: Tracked, tracker: str) -> None:
 
 
 @pytest.mark.parametrize("tracker", TRACKERS)
-@pytest.mark.nightly
 def test_a_result_that_changed_goes_to_the_same_run_and_a_fresh_one_does_not(tracked: Tracked, tracker: str) -> None:
     assert tracked.run("--track", tracker).status == 0
     first = tracked.run_id
@@ -118,6 +116,7 @@ def test_a_result_that_changed_goes_to_the_same_run_and_a_fresh_one_does_not(tra
     assert first != tracked.run_id
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("tracker", TRACKERS)
 def test_no_key_is_written_anywhere(tracked: Tracked, tracker: str) -> None:
     answer = tracked.run("--track", tracker)
@@ -127,7 +126,6 @@ def test_no_key_is_written_anywhere(tracked: Tracked, tracker: str) -> None:
     assert not [path for path in files if HIDDEN.encode() in path.read_bytes()]
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("tracker", TRACKERS)
 def test_json_is_alone_on_standard_output(tracked: Tracked, tracker: str) -> None:
     answer = tracked.run("--track", tracker, "--json")
@@ -166,7 +164,6 @@ FAULTS = [
 ]
 
 
-@pytest.mark.nightly(after=2)
 @pytest.mark.parametrize(("tracker", "env"), FAULTS, ids=lambda one: one if isinstance(one, str) else "-".join(one))
 def test_a_tracker_that_fails_harms_nothing(tracked: Tracked, tracker: str, env: dict[str, str]) -> None:
     if find_spec(tracker) is None:
@@ -205,7 +202,6 @@ def test_score(tracked: Tracked) -> None:
     assert run["settings"]["samples_file/name"] == "mine.jsonl"
 
 
-@pytest.mark.nightly
 def test_a_folder_named_like_a_tracker_is_not_taken_for_it(tracked: Tracked) -> None:
     pytest.importorskip("tensorboard", exc_type=ImportError)
     (tracked.halo.directory / "tensorboard.py").write_text("raise SystemExit('not this one')")

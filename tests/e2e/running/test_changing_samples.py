@@ -11,7 +11,7 @@ import pytest
 from e2e.conftest import Answer, CommandLine
 from e2e.scoring import SCORE, expected, outcomes, ready, sample
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 __all__ = ["ready"]  # fixtures
 
@@ -63,12 +63,12 @@ def test_samples_that_grow(many: CommandLine) -> None:
     "change",
     [
         "shrink",
-        *(pytest.param(change, marks=pytest.mark.nightly) for change in ("empty", "replace")),
+        "empty",
+        "replace",
         "rewrite",
         "remove",
     ],
 )
-@pytest.mark.nightly(after=1)
 def test_samples_that_change(many: CommandLine, change: str) -> None:
     answer = meanwhile(many, change)
     assert answer.status == 2, answer.err
@@ -80,7 +80,6 @@ def test_samples_that_change(many: CommandLine, change: str) -> None:
         assert "sha256" in answer.complaint or "not JSON" in answer.complaint
 
 
-@pytest.mark.nightly
 def test_samples_that_are_being_written(many: CommandLine) -> None:
     many.write("samples.jsonl", *(sample(number) for number in range(100_000)))
     with (many.directory / "samples.jsonl").open("a", buffering=1) as file:

@@ -30,7 +30,7 @@ from support.servers.serving import serving
 from support.system.disturbing import descendant, family, signal_each
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 FIRST_SEED = int(os.environ.get("FIRST_SEED", "0"))
 PRINTS = {"expected_output": "1"}
@@ -107,7 +107,6 @@ def disturb(job: psutil.Process, scratch: Path, draw: random.Random) -> None:
         signal_each(family(job)[:: draw.choice([1, -1])], signal.SIGTERM, pause_s=draw.choice([0, 0.001, 0.01]))
 
 
-@pytest.mark.nightly(after=2)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + 200))
 def test_a_disturbed_run_ends_with_the_undisturbed_verdicts(seed: int, halo: CommandLine, scratch: Path) -> None:
     draw, tier = random.Random(seed), (Tier.STRICT, Tier.CONFINED)[seed % 2]
@@ -138,7 +137,6 @@ def test_a_disturbed_run_ends_with_the_undisturbed_verdicts(seed: int, halo: Com
     assert {line["problem_id"]: line["outcome"] for line in lines} == expected, [line["detail"] for line in lines]
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("event", ["stop", "clean-up"])
 def test_an_agent_is_not_shown_a_disturbed_command(event: str, halo: CommandLine, scratch: Path) -> None:
     require_sandbox()

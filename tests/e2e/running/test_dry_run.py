@@ -15,7 +15,7 @@ from support.problems.instances import Shapes
 from support.servers.loopback_hub import Trouble, hub_with
 from support.servers.serving import serving
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 PROBLEMS = [
     {"id": f"p{n}", "prompt": f"Print {n}.", "language": "python", "expected_output": f"{n}\n"} for n in range(8)
@@ -150,7 +150,6 @@ def test_a_hubs_model_is_only_measured(ready: CommandLine, tmp_path_factory: pyt
     assert trouble.sent == []
 
 
-@pytest.mark.nightly
 def test_a_decision_and_a_suite_have_one_plan_for_all_their_runs(ready: CommandLine) -> None:
     (ready.directory / "s.toml").write_text(
         'samples = 2\nmodels = ["scripted:a.jsonl", "scripted:b.jsonl"]\nbenchmarks = ["set.jsonl"]\n'
@@ -167,7 +166,6 @@ def test_a_decision_and_a_suite_have_one_plan_for_all_their_runs(ready: CommandL
     assert differences[0] < differences[1]  # the looks share the 5%
 
 
-@pytest.mark.nightly
 def test_python_returns_the_plan(ready: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ready.directory)
     ready.write("samples.jsonl", {"task_id": "p0", "solution": "print(0)"})
@@ -181,7 +179,6 @@ def test_python_returns_the_plan(ready: CommandLine, monkeypatch: pytest.MonkeyP
     assert files(ready) == before
 
 
-@pytest.mark.nightly
 @pytest.mark.engines("trl")
 @pytest.mark.parametrize("option", [("--tries", "2"), ("--agent-format", "text")], ids=["tries", "agent"])
 def test_a_teacher_is_planned_with_the_context_of_its_run(

@@ -23,7 +23,7 @@ from halo_forge.sandbox.bubblewrap import find_bwrap
 from support.patience import LONG_S
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 __all__ = ["ready"]  # fixtures
 
@@ -53,6 +53,7 @@ def small_disk(ready: CommandLine) -> Iterator[Path]:
         subprocess.run(["umount", "--lazy", place], check=True)
 
 
+@pytest.mark.extended
 def test_a_full_disk(ready: CommandLine, small_disk: Path) -> None:
     ready.write("samples.jsonl", *(sample(number, padding=4000) for number in range(30)))
     command = (*SCORE, "small/x.json")
@@ -103,7 +104,6 @@ def test_a_file_that_may_not_grow(ready: CommandLine) -> None:
     assert outcomes(ready, "x.samples.jsonl") == expected(30)
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize(
     "words", [(*SCORE, "x.json"), (*SCORE, "x.json", "--json"), ("data", "list"), ("--version",), ("--help",)]
 )
@@ -123,7 +123,6 @@ def test_a_full_standard_output(ready: CommandLine, words: tuple[str, ...]) -> N
 
 
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
-@pytest.mark.nightly(after=2)
 def test_a_closed_stream(ready: CommandLine, closed: str) -> None:
     """Its number must not become a pipe's, which would get what is printed."""
     answer = run(ready, "/bin/sh", "-c", f'exec "$@" {closed}', "sh", str(HALO_FORGE), *SCORE, "x.json")
@@ -183,7 +182,6 @@ def test_a_tmp_that_is_read_only(elsewhere: CommandLine) -> None:
     assert outcomes(elsewhere, "x.samples.jsonl") == expected(12)
 
 
-@pytest.mark.nightly(after=1)
 @pytest.mark.parametrize("option", [(), ("--unsafe",)])
 def test_tmpdir_leads_nowhere(ready: CommandLine, option: tuple[str, ...]) -> None:
     answer = ready(*SCORE, "x.json", *option, env={"TMPDIR": "/nowhere/at/all"})
@@ -215,15 +213,14 @@ def breakable(ready: CommandLine, then: str) -> dict[str, str]:
 @pytest.mark.parametrize(
     "then",
     [
-        pytest.param("exit 1", marks=pytest.mark.nightly),
+        "exit 1",
         "exit 0",
         "echo 'bwrap: No permissions to create new namespace' >&2; exit 1",
         "kill -KILL $$",
-        pytest.param("exec /nowhere/bwrap", marks=pytest.mark.nightly),
+        "exec /nowhere/bwrap",
     ],
     ids=["fails", "does-nothing", "complains", "is-killed", "is-gone"],
 )
-@pytest.mark.nightly(after=1)
 def test_a_sandbox_that_breaks_in_the_middle(ready: CommandLine, then: str) -> None:
     ready.write("problems.jsonl", {"id": "one", "prompt": "p", "language": "bash", "expected_output": "1\n"})
     texts = (f"sleep 0.3; echo {'2' if n % WRONG_EVERY == 0 else '1'} # {n}" for n in range(12))
@@ -256,6 +253,7 @@ def test_a_sandbox_that_breaks_in_the_middle(ready: CommandLine, then: str) -> N
     assert outcomes(ready, "x.samples.jsonl") == expected(12)
 
 
+@pytest.mark.extended
 def test_a_sandbox_whose_processes_are_killed(ready: CommandLine) -> None:
     """All of them at some moment, the one that is process 1 inside among them: never the samples' failure."""
     ready.write(
@@ -292,7 +290,6 @@ ENDLESS = {
 
 @pytest.mark.parametrize("option", [(), ("--unsafe",)], ids=["sandbox", "unsafe"])
 @pytest.mark.parametrize("phase", ENDLESS)
-@pytest.mark.nightly(after=1)
 def test_nothing_survives_a_run_that_is_killed(ready: CommandLine, phase: str, option: tuple[str, ...]) -> None:
     ready.write("problems.jsonl", {"id": "one", "prompt": "p", "language": "cpp", "expected_output": "1\n"})
     texts = (f"{ENDLESS[phase]}\n// {n}" for n in range(12))

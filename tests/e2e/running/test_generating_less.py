@@ -9,7 +9,7 @@ import pytest
 from e2e.conftest import CommandLine
 from halo_forge.problems import load_problems
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 WRONG, RIGHT = (f"```python\ndef add(a, b):\n    return a {sign} b\n```\n" for sign in "-+")
 ANSWERS = [f"{RIGHT}\nThis function takes two numbers, and returns their sum.", f"{WRONG}\nNo, rather:\n{RIGHT}"]

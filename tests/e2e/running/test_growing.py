@@ -14,7 +14,7 @@ import pytest
 from e2e.conftest import Answer, CommandLine
 from e2e.running.test_run import TIMES, schema
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 OLD = Path(__file__).parents[2] / "golden" / "runs"
 RUN = ("benchmark", "run", "--model", "scripted:answers.jsonl", "--prompts", "problems.jsonl", "--k", "1")
@@ -60,6 +60,7 @@ def result(halo: CommandLine, name: str, answer: Answer) -> Any:
     return found
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("name", "options", "outcomes"),
     [
@@ -99,6 +100,7 @@ def test_more_samples_and_more_problems_are_added(old: CommandLine) -> None:
     assert there == samples(old, "once")
 
 
+@pytest.mark.extended
 def test_fewer_are_counted_and_nothing_is_lost(old: CommandLine) -> None:
     whole = result(old, "x", old(*RUN, "--samples", "6", "--output", "x.json"))
     kept = (old.directory / "x.samples.jsonl").read_bytes()

@@ -23,7 +23,7 @@ from halo_forge.types.project import Tree
 from support.models.small_gguf import talkative_gguf
 from support.problems.exercises import file_server, packed
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 ADD = {"prompt": "def add(a, b):\n    total = a", "suffix": "b\n    return total\n"}
 TESTS = {"tests": "assert add(1, 2) == 3"}

@@ -15,7 +15,7 @@ from halo_forge.version import PROMPT_REVISION
 from support.models.fixtures_models import LLAMA_KEY, llama_serving
 from support.models.small_gguf import talkative_gguf
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 CHAT_ML = (
     "{% for m in messages %}<|im_start|>{{ m.role }}\n{{ m.content }}<|im_end|>\n{% endfor %}"
@@ -50,6 +50,7 @@ def served(file: Path) -> Iterator[str]:
         yield f"{address}/v1"
 
 
+@pytest.mark.extended
 def test_a_base_model_with_a_template_continues_its_function(halo: CommandLine, model_path: Path) -> None:
     file = write_model(model_path, halo.directory / "base.gguf")
     with served(file) as address:

@@ -23,7 +23,7 @@ from halo_forge.verifiers.tools.shipped import START_ZYGOTE
 from support.patience import LONG_S
 from support.system.disturbing import compiler_script
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 FIELDS = {
     "problem_id", "index", "text", "n_tokens", "finish_reason", "seed", "outcome", "passed", "compiled", "cpu_s",
@@ -209,7 +209,6 @@ def test_ctrl_c(long_run: CommandLine) -> None:
     assert 0 < len(long_run.lines("x.samples.jsonl")) < 40 * 1000
 
 
-@pytest.mark.nightly
 def test_a_run_that_is_nicer_already(ready: CommandLine) -> None:
     """Also where this process may not lower its niceness again."""
     # Just nicer than any program that halo-forge starts. Each further level costs a fifth of its share of a busy CPU.
@@ -262,7 +261,6 @@ def _command_line(pid: int) -> bytes:
     return b""
 
 
-@pytest.mark.nightly
 def test_only_some_problems(ready: CommandLine) -> None:
     """Samples are those of the whole set's run; ids that are wrong leave nothing behind."""
     (ready.directory / "some.ids").write_text("hello\n")

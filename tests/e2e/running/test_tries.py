@@ -30,7 +30,7 @@ from halo_forge.training.raft.summary import all_tries
 from support.results.raft_summaries import summary
 from support.servers.serving import Act, Body, error, serving
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 RIGHT, WRONG, BROKEN = (f"```python\ndef f(x):\n    return {body}\n```" for body in ("x + 1", "None", "("))
 PROBLEMS = [
@@ -137,7 +137,6 @@ def test_judging_again_reaches_every_try_and_fresh_keeps_them_aside(ready: Comma
     assert len(list(ready.directory.glob("x.tries.old-*/errors-2.samples.jsonl"))) == 1
 
 
-@pytest.mark.nightly
 def test_shards_merge_into_the_run_with_its_tries(ready: CommandLine) -> None:
     for number in (1, 2):
         run(ready, f"parts/{number}", "-n", "2", "--tries", "3", "--shard", f"{number}/2")
@@ -150,7 +149,6 @@ def test_shards_merge_into_the_run_with_its_tries(ready: CommandLine) -> None:
 
 
 @pytest.mark.parametrize("killed_in", [2, 3])
-@pytest.mark.nightly(after=1)
 def test_a_run_that_is_killed_in_a_later_try_ends_like_an_unbroken_one(ready: CommandLine, killed_in: int) -> None:
     seen: list[int] = []
     is_killed = threading.Event()
@@ -288,7 +286,6 @@ def test_the_rate_after_tries_is_compared_and_gated(two: CommandLine) -> None:
     assert "the later tries had different feedback" in two(*compare).out
 
 
-@pytest.mark.nightly
 def test_a_suite_ranks_like_compare_and_a_decision_goes_by_the_rate_after_tries(two: CommandLine) -> None:
     models = ("scripted:stubborn.jsonl", "scripted:docile.jsonl")
     suite = f'tries = 2\nsamples = 1\nmodels = {list(models)}\nbenchmarks = ["problems.jsonl"]\n'

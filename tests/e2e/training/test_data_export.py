@@ -34,7 +34,7 @@ from support.episodes.agents import FIX, call, project, said, scripted
 from support.servers.loopback_hub import hub_with
 from support.servers.serving import serving
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 PROJECT = Path(__file__).parents[3] / "examples" / "project" / "problems.jsonl"
 ADD = {"id": "add", "prompt": "Write add(a, b).", "tests": "assert add(1, 2) == 3"}
@@ -301,7 +301,6 @@ def test_pairs_and_kto_have_failed_answers_and_a_cap(ran: CommandLine) -> None:
     assert labels == [("add", False), ("add", True), ("neg", False), ("neg", True)]
 
 
-@pytest.mark.nightly
 def test_from_python_a_completion_becomes_a_whole_program(halo: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(halo.directory)
     halo.write("samples.jsonl", {"task_id": "neg", "completion": "    return -x\n"})
@@ -363,7 +362,6 @@ def test_a_copy_of_demo_is_refused_but_not_another_set_of_that_name(tmp_path: Pa
     assert hf.export(copy, format="grpo", output=tmp_path / "x.jsonl", limit=2).rows == 2
 
 
-@pytest.mark.nightly
 def test_a_hub_data_set_is_refused_if_its_default_split_is_test(halo: CommandLine) -> None:
     splits = {f"datasets/org/set/{split}.jsonl": json.dumps(ADD).encode() for split in ("train", "test")}
     listed = [{"split": "train", "path": "with_test/train.jsonl"}]
@@ -446,7 +444,7 @@ def test_memory_does_not_grow_with_the_result(halo: CommandLine) -> None:
 
 
 @pytest.mark.filterwarnings("ignore")  # four libraries warn of each other
-@pytest.mark.parametrize("extension", ["jsonl", pytest.param("parquet", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("extension", ["jsonl", "parquet"])
 @pytest.mark.parametrize(("form", "name"), [("sft", "SFT"), ("pairs", "DPO"), ("kto", "KTO"), ("grpo", "GRPO")])
 @pytest.mark.engines("trl")
 def test_trl_makes_a_step(

@@ -21,7 +21,7 @@ from e2e.conftest import Answer, CommandLine
 from e2e.fork_server import fork_server
 from support.servers.loopback_hub import Trouble, hub_with
 
-pytestmark = [pytest.mark.extended, pytest.mark.engines("trl"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.nightly, pytest.mark.engines("trl"), pytest.mark.timeout(1800)]
 
 TESTS = Path(__file__).parents[2]
 DIGITS = TESTS / "golden/earlier/d936599d"
@@ -111,7 +111,6 @@ def alone(machine: Machine) -> int:
     return int(machine.events("training")[-1]["weights"])
 
 
-@pytest.mark.nightly(cases=["--gpus all"])
 @pytest.mark.parametrize(("option", "cards"), [("--train-gpus 2", "0,1"), ("--gpus all", "7,0,3")])
 def test_unlike_ranks_learn_what_one_process_does(machine: Machine, alone: int, option: str, cards: str) -> None:
     machine(f"{SFT} {option} -o on{cards}", cards)
@@ -125,21 +124,18 @@ def test_unlike_ranks_learn_what_one_process_does(machine: Machine, alone: int, 
     assert [one["loss"] for one in first["steps"]] == pytest.approx([one["loss"] for one in second["steps"]], abs=1e-4)
 
 
-@pytest.mark.nightly
 def test_weights_that_do_not_fit_one_card_are_sharded(machine: Machine, alone: int) -> None:
     assert "sharded over 2 GPUs" in machine(f"{SFT} --gpus 2 -o sharded", SIMULATED_FAULT="small").err
     assert machine.adapter_gap("one", "sharded") < 1e-4
     assert max(one["weights"] for one in machine.events("training") if one["is_sharded"]) <= 0.65 * alone
 
 
-@pytest.mark.nightly
 def test_weights_in_4_bits_can_be_sharded(machine: Machine) -> None:
     machine(f"{SFT} --load-in-4bit -o packed", cards="1")
     machine(f"{SFT} --load-in-4bit --gpus 2 -o packed-sharded", SIMULATED_FAULT="small")
     assert machine.adapter_gap("packed", "packed-sharded") < 1e-4
 
 
-@pytest.mark.nightly
 def test_a_qlora_is_trained_and_measured_on_a_card_that_holds_only_4_bits(machine: Machine) -> None:
     from support.models.small_models import bytes_tokenizer, in_4_bits
     from support.models.thinkers import thinker
@@ -163,7 +159,6 @@ def test_weights_that_do_not_load_get_advice(machine: Machine) -> None:
     assert "--load-in-4bit or --train-gpus 2" in machine(f"{SFT} -o full", status=2, SIMULATED_FREE_MB="0.1").complaint
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("name", ["SIGINT", "SIGKILL"])
 def test_a_signal_ends_all_ranks_and_one_process_resumes(machine: Machine, alone: int, name: str) -> None:
     machine.halo.write("cards.log")
@@ -185,7 +180,6 @@ def test_a_rank_that_dies_ends_the_others(machine: Machine) -> None:
     machine.wait_until_cards_are_free()
 
 
-@pytest.mark.nightly
 def test_a_hung_rank_ends_with_the_others(machine: Machine) -> None:
     variables = {"PYTHONPATH": SIMULATED, "SIMULATED_FAULT": "hangs", "HALO_FORGE_HANG_TIMEOUT": "10"}
     assert "used no CPU" in machine(f"{SFT} --gpus 2 -o hung", "0,1", 2, **variables).complaint
@@ -209,6 +203,7 @@ def test_replicas_play_episodes(machine: Machine) -> None:
     assert len(machine.texts("agent")) == 4
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", [RUN, SFT])
 def test_more_cards_than_there_are_is_a_mistake(machine: Machine, command: str) -> None:
     assert "--gpus 3: torch finds 2 GPUs" in machine(f"{command} --gpus 3", status=2).complaint
@@ -255,7 +250,6 @@ def test_a_run_keeps_its_data_type_on_another_card(machine: Machine) -> None:
         assert {one["dtype"] for one in machine.events("pass")} == {"torch.bfloat16"}
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("gpus", [1, 2])
 def test_a_training_loads_each_model_once_on_each_card(machine: Machine, gpus: int) -> None:
     shutil.copytree(DIGITS / "model", machine.halo.directory / "digits", dirs_exist_ok=True)
@@ -271,7 +265,6 @@ def test_a_training_loads_each_model_once_on_each_card(machine: Machine, gpus: i
     assert not machine.events("load")
 
 
-@pytest.mark.nightly
 def test_the_doctor_tries_every_card(machine: Machine) -> None:
     report = " ".join(machine("doctor --gpu", PYTHONPATH=SIMULATED).out.split())
     assert "GPU 1 ok" in report

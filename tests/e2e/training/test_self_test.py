@@ -16,7 +16,7 @@ from halo_forge.cli.selftest import parts
 from halo_forge.models.hardware.gpu import machine_gpu
 from support.models.fixtures_models import own_llama_server
 
-pytestmark = [pytest.mark.extended, pytest.mark.skipif(machine_gpu() is not None, reason="this machine has a GPU")]
+pytestmark = [pytest.mark.nightly, pytest.mark.skipif(machine_gpu() is not None, reason="this machine has a GPU")]
 
 # Loaded by every Python process. It doubles what PEFT adds to a layer in a merge.
 WRONG_MERGE = """
@@ -33,7 +33,6 @@ def outcomes(report: str) -> dict[str, str]:
 
 
 @pytest.mark.engines("trl")
-@pytest.mark.nightly
 def test_every_part_works_on_the_cpu(halo: CommandLine) -> None:
     answer = halo("doctor", "--gpu", env={}, timeout=800)
     assert answer.status == 0, answer.out
@@ -43,7 +42,6 @@ def test_every_part_works_on_the_cpu(halo: CommandLine) -> None:
     assert "halo-forge-doctor-" not in answer.out
 
 
-@pytest.mark.nightly
 @pytest.mark.engines("trl")
 def test_a_wrong_merge_is_named(halo: CommandLine) -> None:
     (halo.directory / "sitecustomize.py").write_text(WRONG_MERGE)
@@ -52,7 +50,6 @@ def test_a_wrong_merge_is_named(halo: CommandLine) -> None:
     assert "Failed: merging. Please paste this report" in answer.out
 
 
-@pytest.mark.nightly
 @pytest.mark.engines("transformers")
 def test_a_fault_that_begins_at_token_600_is_named(tmp_path: Path) -> None:
     test = parts.SelfTest(tmp_path, False, lambda event: None, threading.Event())

@@ -16,7 +16,7 @@ from halo_forge.comparison.types import Pair
 from halo_forge.metrics import mean_pass_at_k
 from support.results.comparing import discordant, result
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 ALPHA, BETA = 0.6, 0.9
 RUNS = 800
@@ -27,10 +27,7 @@ def true_pass_at_k(k: int) -> float:
     return 1 - math.prod((BETA + i) / (ALPHA + BETA + i) for i in range(k))
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize(
-    ("problems", "samples", "k"), [pytest.param(164, 1, 1, marks=pytest.mark.nightly), (50, 10, 1), (100, 5, 3)]
-)
+@pytest.mark.parametrize(("problems", "samples", "k"), [(164, 1, 1), (50, 10, 1), (100, 5, 3)])
 def test_coverage_and_false_alarms(problems: int, samples: int, k: int) -> None:
     rng = np.random.default_rng([problems, samples, k])
     truth = true_pass_at_k(k)
@@ -53,6 +50,7 @@ def test_coverage_and_false_alarms(problems: int, samples: int, k: int) -> None:
     assert alarms / RUNS <= 0.06
 
 
+@pytest.mark.extended
 def test_a_real_difference_is_found() -> None:
     rng = np.random.default_rng(1)
     found = 0

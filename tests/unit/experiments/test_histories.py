@@ -9,7 +9,7 @@ import pytest
 from support.runs.state_machine import History, Model
 from support.servers.serving import serving
 
-pytestmark = [pytest.mark.usefixtures("calls"), pytest.mark.extended]
+pytestmark = [pytest.mark.usefixtures("calls"), pytest.mark.nightly]
 
 
 def play(seed: int, steps: int = 6) -> list[str]:
@@ -20,13 +20,11 @@ def play(seed: int, steps: int = 6) -> list[str]:
     return history.log
 
 
-@pytest.mark.nightly(after=2)
 @pytest.mark.parametrize("seed", range(4))
 def test_each_command_is_refused_or_gives_what_an_empty_folder_gives(seed: int) -> None:
     assert play(seed)
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("number", range(100))
 def test_the_histories_of_todays_seeds_hold_too(number: int) -> None:
     assert play(seed=datetime.date.today().toordinal() * 100 + number)

@@ -8,7 +8,7 @@ from halo_forge import Judge
 from halo_forge.judge import client
 from support.runs.running import RIGHT, WRONG, passes, problem, run, write_problems
 
-pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
+pytestmark = [pytest.mark.nightly, pytest.mark.usefixtures("folder")]
 
 CASES = [{"stdin": "1" * 200_000, "expected_output": "ok"}]
 

@@ -934,7 +934,7 @@ def test_references_are_advised_only_if_they_can_be_judged(
     assert len(events) == notes
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_an_unfinished_phase_is_judged_again_after_a_tool_was_updated(tmp_path: Path) -> None:
     problems, answers, ids, output = (tmp_path / name for name in ("p.jsonl", "m.jsonl", "ids", "r.json"))
     write_problems("a", str(problems))
@@ -1108,7 +1108,7 @@ def test_lost_samples_are_drawn_again_for_the_rounds_of_a_later_cycle(
 SCRIPTED = RunSettings(workers=1, hardware_metrics=False)
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_phase_that_has_lost_a_later_round_is_resumed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     write_problems("a")
@@ -1126,7 +1126,7 @@ def test_a_phase_that_has_lost_a_later_round_is_resumed(tmp_path: Path, monkeypa
         files.samples.write_text("".join(files.samples.read_text().splitlines(keepends=True)[:-1]))
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     write_lines("p.jsonl", [*map(problem_row, "ad"), problem_row("b", **UNJUDGEABLE), problem_row("c", **UNJUDGEABLE)])
@@ -1153,7 +1153,7 @@ def test_a_judge_error_on_a_held_out_problem_stops_a_run_once(tmp_path: Path, mo
     sampling.process.close()
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_held_out_problem_whose_reference_fails_stops_no_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     write_lines("p.jsonl", [problem_row("a"), problem_row("b", solution="echo no")])

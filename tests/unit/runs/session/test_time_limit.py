@@ -251,7 +251,7 @@ def test_a_suite_ranks_at_its_limit_and_the_next_command_repeats_no_answer() -> 
     assert (len(bad.asked), len(good.asked)) in ((20, 20), (20, 21))
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_suite_without_time_for_a_score_advises_more_time() -> None:
     with serving(model(stalls=ORDER)) as server:
         suite = suite_of([server.url], ["p.jsonl"], {"samples": 1, "max_time": "1s"})
@@ -259,13 +259,13 @@ def test_a_suite_without_time_for_a_score_advises_more_time() -> None:
     assert "the same command adds as much time again" in message
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_decision_without_time_for_a_look_says_so() -> None:
     with serving(model(stalls=ORDER)) as one, serving(model()) as other, pytest.raises(TimeIsUp):
         decide([one.url, other.url], "p.jsonl", DecideSettings(max_time="1s"), ignore, threading.Event())
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_suite_reuses_a_run_and_its_folder_is_ranked_without_the_original() -> None:
     with serving(model(), models=("a", "b")) as server:
         hf.run(f"{server.url}#a", "p.jsonl", samples=1)
@@ -277,7 +277,7 @@ def test_a_suite_reuses_a_run_and_its_folder_is_ranked_without_the_original() ->
     assert sorted(hf.compare("results").models) == ["a", "b"]
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 @pytest.mark.parametrize("other", [{"max_tokens": 50}, {"prompt_revision": 1}])
 def test_a_suite_reuses_no_run_with_other_settings(other: dict[str, Any]) -> None:
     with serving(model()) as server:
@@ -286,7 +286,7 @@ def test_a_suite_reuses_no_run_with_other_settings(other: dict[str, Any]) -> Non
     assert len(server.asked) == 40
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_suite_reuses_no_run_of_another_server() -> None:
     with serving(model()) as good, serving(model(fails=ORDER)) as bad:
         run(model=f"{good.url}#tiny", samples=1, output=None)
