@@ -90,8 +90,7 @@ def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) 
 
 def print_code_changes(compared: Comparison | Leaderboard, problem_id: str) -> None:
     """Print how the code of each result for one problem differs from the baseline's."""
-    parts = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
-    results = [first_try(row.result) for part in parts for row in part.rows]
+    results = [first_try(row.result) for _, row in compared.named_rows]
     results.sort(key=lambda result: result.name != compared.baseline)
     for line in code_change_lines(samples_in(results, problem_id)):
         out().print(line, soft_wrap=True)
@@ -102,8 +101,7 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str], ou
 
     halo-forge sorts a folder and the shell sorts a glob, so the same files can give different baselines.
     """
-    comparisons = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
-    results = [row.result for part in comparisons for row in part.rows]
+    results = [row.result for _, row in compared.named_rows]
     has_differences = output_format in ("json", "csv") or shows_differences(compared)
     if len({result.name for result in results}) < 2 or not has_differences:
         return
@@ -123,7 +121,7 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str], ou
 
 def note_sampled_gain(compared: Comparison | Leaderboard) -> None:
     """If a later stage of a training wins with sampled answers only, name the command that tests it greedily."""
-    for part in compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]:
+    for part in compared.benchmarks.values():
         results = {row.result.name: row.result for row in part.rows}
         numbers = zip(results, stage_numbers(list(results.values())), strict=True)
         stages = {name: number for name, number in numbers if number is not None}

@@ -56,7 +56,7 @@ def reading_common_part(
 
 def _surplus(compared: Comparison | Leaderboard) -> Iterator[tuple[str, set[str]]]:
     """For each benchmark on which a run has ended early, each result's path with the problems that are not compared."""
-    for part in compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]:
+    for part in compared.benchmarks.values():
         results = [row.result for row in part.rows]
         if not part.unfinished and any(result.beginning for result in results):
             common = set(asked_problems(results))

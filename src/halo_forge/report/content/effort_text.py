@@ -19,14 +19,13 @@ _WORDS = {
 
 def effort_sentences(compared: Comparison | Leaderboard) -> Iterator[str]:
     """A line for each agent against the baseline. A ranking has them only for variants with other files."""
-    parts = compared.benchmarks if isinstance(compared, Leaderboard) else {"": compared}
-    for benchmark, part in parts.items():
+    for benchmark, part in compared.benchmarks.items():
         agents = {name: result.run_record.agent for name, result in part.named_results.items()}
         for pair in part.pairs:
             is_variant = agents[pair.a].overlay != agents[pair.b].overlay
             has_bounds = any(change.low is not None for change in pair.effort)
             if has_bounds and (is_variant or shows_differences(compared)):
-                where = f" on {benchmark}" if len(parts) > 1 else ""
+                where = f" on {benchmark}" if len(compared.benchmarks) > 1 else ""
                 yield f"{pair.a} against {pair.b}{where}: {_sentence(pair, part.measure())}"
 
 

@@ -17,9 +17,8 @@ def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, 
 
     The worst outcome comes first, so that the output of a gate that failed never starts with "passed".
     """
-    benchmarks = comparison.benchmarks if isinstance(comparison, Leaderboard) else {"": comparison}
     lines = []
-    for name, compared in benchmarks.items():
+    for name, compared in comparison.benchmarks.items():
         if compared.gate is None:
             continue
         for candidate in compared.gate.candidates:

@@ -53,10 +53,9 @@ def open_verdicts(compared: Comparison | Leaderboard) -> dict[str, str]:
     if len(leaders(compared)) == 1:  # a sole winner has won however the cut answers would have ended
         return {}
     beaten = {name for name, place in compared.ranking.items() if not place.may_be_best}
-    parts = compared.benchmarks if isinstance(compared, Leaderboard) else {"": compared}
     return {
         name: why
-        for name, part in parts.items()
+        for name, part in compared.benchmarks.items()
         if any(pair.depends_on_cut and not {pair.a, pair.b} & beaten for pair in part.pairs)
         and (why := open_verdict(part))
     }

@@ -25,7 +25,7 @@ def differs_clearly(trade_off: TradeOff) -> bool:
 
 def score_title(compared: Comparison | Leaderboard) -> str:
     """The name of the score that resources are plotted against, such as ``mean pass@1``."""
-    is_mean = isinstance(compared, Leaderboard) and len(compared.benchmarks) > 1
+    is_mean = len(compared.benchmarks) > 1
     return f"{'mean ' if is_mean else ''}{compared.measure()}"
 
 

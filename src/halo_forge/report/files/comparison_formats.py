@@ -292,8 +292,7 @@ def records_to_csv(rows: Sequence[JSONObject]) -> str:
 
 def _sampling_columns(compared: Comparison | Leaderboard) -> Iterator[tuple[str, JSONObject]]:
     """Each setting of sampling in which the models differ, with each model's value, unless it has several."""
-    parts = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
-    columns = [[row.result for row in part.rows] for part in parts]
+    columns = [[row.result for row in part.rows] for part in compared.benchmarks.values()]
     for key in dict.fromkeys(key for results in columns for key in differing_sampling(results)):
         values: dict[str, set[object]] = {}
         for result in (result for results in columns for result in results):

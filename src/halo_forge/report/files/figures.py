@@ -71,7 +71,7 @@ def figures(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvid
 
     results = results_by_model(comparison)
     names = [result.name for result in results]
-    benchmarks = list(comparison.benchmarks.items()) if isinstance(comparison, Leaderboard) else [("", comparison)]
+    benchmarks = comparison.benchmarks.items()
     fonts = _fonts_for("".join([*names, *(benchmark for benchmark, _ in benchmarks)]))
     unfinished = dict.fromkeys(name for _, compared in benchmarks for name in compared.unfinished)
     files = partial(_render_files, title=_wrap_label(f"UNFINISHED: {', '.join(unfinished)}") if unfinished else "")
