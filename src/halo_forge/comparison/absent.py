@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 
-from halo_forge.comparison.board import Leaderboard
+from halo_forge.comparison.board import Leaderboard, with_rows
 from halo_forge.comparison.grid import suite_folder_at
 from halo_forge.comparison.types import Absent, Comparison, Row
 from halo_forge.errors import HOW_TO_RESUME, ResultFileError, pluralise
@@ -122,12 +122,6 @@ def as_interim(table: Comparison | Leaderboard) -> Comparison | Leaderboard:
             return row
         return replace(row, caveats=tuple(caveat for caveat in row.caveats if caveat.kind not in _ENDED_EARLY))
 
-    def changed(part: Comparison) -> Comparison:
-        return replace(part, rows=tuple(map(without_ending, part.rows)))
-
     is_stopped = not all(suite.is_running for suite in interim.values())
     remarks = (WarningText.of(f"the suite was stopped; {HOW_TO_RESUME}"),) * is_stopped + table.remarks
-    if isinstance(table, Comparison):
-        return replace(changed(table), remarks=remarks, is_interim=True)
-    benchmarks = {name: changed(part) for name, part in table.benchmarks.items()}
-    return replace(table, benchmarks=benchmarks, remarks=remarks, is_interim=True)
+    return replace(with_rows(table, without_ending), remarks=remarks, is_interim=True)

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison import Comparison, Leaderboard
+from halo_forge.comparison.board import with_rows
 from halo_forge.comparison.lost_samples import asked_problems
 from halo_forge.results.reading.companion_files import ResultEvidence
 from halo_forge.results.schema import Result
@@ -27,12 +28,7 @@ def on_common_problems(compared: Comparison | Leaderboard) -> Comparison | Leade
         problems = result.problems and {name: one for name, one in result.problems.items() if name not in dropped}
         return result.model_copy(update={"problems": problems, "outcomes": {}})
 
-    def changed(part: Comparison) -> Comparison:
-        return replace(part, rows=tuple(replace(row, result=narrowed(row.result)) for row in part.rows))
-
-    if isinstance(compared, Comparison):
-        return changed(compared)
-    return replace(compared, benchmarks={name: changed(part) for name, part in compared.benchmarks.items()})
+    return with_rows(compared, lambda row: replace(row, result=narrowed(row.result)))
 
 
 def reading_common_part(
