@@ -13,7 +13,6 @@ from dataclasses import replace
 from itertools import combinations
 from statistics import fmean
 
-from halo_forge._util.text import natural_sort_key
 from halo_forge.advice import say
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.cut_answers import extremes
@@ -32,8 +31,9 @@ from halo_forge.results.other_tools.trials import ImportedResult
 from halo_forge.results.revisions import MIXED_REVISIONS, OTHER_REVISION, have_different_judges, other_revision
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.stages import is_greedy
+from halo_forge.results.summary import category_members
 from halo_forge.results.tries import AfterTries, counted_tries, counts_after, first_try
-from halo_forge.types import UNCATEGORIZED, Caveat, Estimate
+from halo_forge.types import Caveat, Estimate
 from halo_forge.types.caveat_kinds import invalidates_score
 
 _MAX_RESULTS_WITH_ALL_PAIRS = 30  # the number of pairs grows with its square
@@ -484,17 +484,12 @@ def interim_alpha_share(*results: Result) -> float:
 
 
 def _categories(results: Sequence[Result], ids: Sequence[str], k: int) -> tuple[Category, ...]:
-    """pass@k by category. The first result that states a problem's category decides."""
-    with_counts = [result for result in results if result.problems is not None]
-    members: dict[str, list[str]] = {}
-    for name in ids:
-        labels = (result.problems[name].category for result in with_counts if result.problems)
-        category = next((text for text in labels if text is not None), UNCATEGORIZED)
-        members.setdefault(category, []).append(name)
+    """pass@k by category, if there are several."""
+    members = category_members(results, ids)
     if len(members) < 2:
         return ()
-    categories = []
-    for category in sorted(members, key=natural_sort_key):
-        scores = {result.name: _score(result, members[category], k) for result in with_counts}
-        categories.append(Category(category, len(members[category]), scores))
-    return tuple(categories)
+    with_counts = [result for result in results if result.problems is not None]
+    return tuple(
+        Category(category, len(names), {result.name: _score(result, names, k) for result in with_counts})
+        for category, names in members.items()
+    )

@@ -464,6 +464,15 @@ def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_eac
     return sum(rates) / len(rates) if rates else None
 
 
+def category_members(results: Sequence[Result], names: Sequence[str]) -> dict[str, list[str]]:
+    """The problems among `names` by category. The first result that states a problem's category decides."""
+    members: dict[str, list[str]] = {}
+    for name in names:
+        stated = (result.problems[name].category for result in results if result.problems)
+        members.setdefault(next((one for one in stated if one is not None), UNCATEGORIZED), []).append(name)
+    return {category: members[category] for category in sorted(members, key=natural_sort_key)}
+
+
 def judged_by(problems: Sequence[Problem | ProblemFacts]) -> str:
     """What the verdicts are based on: "tests", "compile" (compiling alone) or "mixed"."""
     facts = (ProblemFacts.of(problem) if isinstance(problem, Problem) else problem for problem in problems)

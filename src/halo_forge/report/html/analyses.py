@@ -25,7 +25,6 @@ from halo_forge.report.content.sections.rates import (
     COMPILE_RATE,
     INTERVAL,
     Rates,
-    category_members,
     compile_rate,
     tries_section,
     what_passes,
@@ -36,6 +35,7 @@ from halo_forge.report.html.episodes import review_section
 from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, transposed
 from halo_forge.results.other_tools.trials import own_score
 from halo_forge.results.reading.companion_files import ResultEvidence
+from halo_forge.results.summary import category_members
 from halo_forge.results.tries import first_try
 from halo_forge.types import Outcome
 

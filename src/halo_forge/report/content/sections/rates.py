@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from halo_forge._util.text import natural_sort_key
 from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
 from halo_forge.report.content.agent_text import is_agent
@@ -14,8 +13,9 @@ from halo_forge.report.content.numbers import NO_ESTIMATE, format_interval
 from halo_forge.report.content.sections.base import Line, ResultSection
 from halo_forge.report.content.tries_text import gain_lines
 from halo_forge.results.schema import Result
+from halo_forge.results.summary import category_members
 from halo_forge.results.tries import solved_in_any_try
-from halo_forge.types import UNCATEGORIZED, Estimate, Language, Outcome
+from halo_forge.types import Estimate, Language, Outcome
 from halo_forge.types.project import NO_CHANGE
 
 OUTCOME_MEANINGS = {
@@ -189,15 +189,6 @@ def category_section(result: Result, rates: Rates, *, is_detailed: bool) -> Resu
             row["solved"] = Cell(str(stated.solved) if stated else UNKNOWN)
         table.append(row)
     return ResultSection("categories", "Categories", without_empty_columns(table))
-
-
-def category_members(results: Sequence[Result], names: Sequence[str]) -> dict[str, list[str]]:
-    """The problems among `names` by category. The first result that states a problem's category decides."""
-    members: dict[str, list[str]] = {}
-    for name in names:
-        stated = (result.problems[name].category for result in results if result.problems)
-        members.setdefault(next((one for one in stated if one is not None), UNCATEGORIZED), []).append(name)
-    return {category: members[category] for category in sorted(members, key=natural_sort_key)}
 
 
 def compile_rate(result: Result, names: Sequence[str]) -> Estimate:
