@@ -6,6 +6,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import product
+from typing import TypedDict, Unpack
 
 from halo_forge._util.readers.files import stem
 from halo_forge.advice import say
@@ -73,18 +74,24 @@ def compare(
     return replace(comparison, remarks=(*notes, *comparison.remarks))
 
 
+class _TableOptions(TypedDict, total=False):
+    """The options that `tabulate` only passes on, to `side_by_side` or to `leaderboard`."""
+
+    metrics: Sequence[Metric]
+    any_judge: bool
+    tries: int
+    all_pairs: bool
+
+
 def tabulate(
     results: Sequence[Result],
     *,
     baseline: ResultSource | None = None,
     ks: Sequence[int] | None = None,
-    metrics: Sequence[Metric] = (),
     force: bool = False,
-    any_judge: bool = False,
     rule: Rule | None = None,
-    tries: int = 1,
-    all_pairs: bool = True,
     sources: Sequence[ResultSource] = (),
+    **options: Unpack[_TableOptions],
 ) -> Comparison | Leaderboard:
     """Compare loaded results: a `Comparison` for one benchmark, or a `Leaderboard` of models by benchmarks.
 
@@ -98,31 +105,11 @@ def tabulate(
 
     table: Comparison | Leaderboard
     if (cells := as_grid(results)) is None:
-        table = side_by_side(
-            results,
-            baseline=baseline,
-            ks=ks,
-            metrics=metrics,
-            force=force,
-            any_judge=any_judge,
-            rule=rule,
-            tries=tries,
-            all_pairs=all_pairs,
-        )
+        table = side_by_side(results, baseline=baseline, ks=ks, force=force, rule=rule, **options)
     else:
         if baseline is not None:
             baseline = _find_baseline(baseline, [(model, result) for (model, _), result in cells.items()])
-        table = leaderboard(
-            cells,
-            baseline=baseline,
-            ks=ks,
-            metrics=metrics,
-            force=force,
-            any_judge=any_judge,
-            rule=rule,
-            tries=tries,
-            all_pairs=all_pairs,
-        )
+        table = leaderboard(cells, baseline=baseline, ks=ks, force=force, rule=rule, **options)
     table = with_absent(as_interim(table), *folder_contents(sources))
     return replace(table, remarks=(*notes, *table.remarks), is_baseline_chosen=baseline is not None)
 
