@@ -240,10 +240,7 @@ def full(
         UserError: a mistake in the arguments or their files.
         HaloForgeError: sampling or training failed. Finished work is kept.
     """
-    fields = {"model": model, "prompts": prompts, **settings}
-    function = "dry_run" if dry_run else "execute"
-    result: TrainingResult | DryRun = _call_task(f"halo_forge.training.raft.execute:{function}", FullSpec, fields)
-    return result
+    return _train("halo_forge.training.raft.execute", FullSpec, dry_run, model=model, prompts=prompts, **settings)
 
 
 @signatures.like_raft(RaftSettings)
@@ -254,19 +251,13 @@ def train_raft(
 
     This is `full` without the measurements before and after training.
     """
-    fields = {"model": model, "prompts": prompts, **settings}
-    function = "dry_run" if dry_run else "execute"
-    result: TrainingResult | DryRun = _call_task(f"halo_forge.training.raft.execute:{function}", RaftSpec, fields)
-    return result
+    return _train("halo_forge.training.raft.execute", RaftSpec, dry_run, model=model, prompts=prompts, **settings)
 
 
 @signatures.like_sft(SftSettings)
 def train_sft(model: PathLike, data: PathLike, *, dry_run: bool = False, **settings: Any) -> TrainingResult | DryRun:
     """Train a model on the answers in a file or a data set, as ``halo-forge sft train`` does. See `full` for errors."""
-    fields = {"model": model, "data": data, **settings}
-    function = "dry_run" if dry_run else "execute"
-    result: TrainingResult | DryRun = _call_task(f"halo_forge.training.sft.execute:{function}", SftSpec, fields)
-    return result
+    return _train("halo_forge.training.sft.execute", SftSpec, dry_run, model=model, data=data, **settings)
 
 
 @signatures.like_from_repo(FromRepoSettings)
@@ -305,6 +296,12 @@ def _call_task(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) 
     """Validate `fields` as a `spec_type`, and call the function `task` with that spec in a child process."""
     with _open_listener(spec_type.model_fields) as listener:
         return call_in_child(task, spec_type(**without_none(**fields)), listener, threading.Event())
+
+
+def _train(module: str, spec_type: type[Settings], dry_run: bool, /, **fields: Any) -> TrainingResult | DryRun:
+    function = "dry_run" if dry_run else "execute"
+    result: TrainingResult | DryRun = _call_task(f"{module}:{function}", spec_type, fields)
+    return result
 
 
 def _execute_run(resume_hint: str, dry_run: bool, /, **fields: Any) -> Result | DryRun:
