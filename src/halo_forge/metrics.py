@@ -33,19 +33,6 @@ from halo_forge.types import Estimate
 
 # scipy is imported where it is used: importing it here would slow down every command.
 
-__all__ = [
-    "Metric",
-    "g_pass_at_k",
-    "mean_of",
-    "mean_pass_at_k",
-    "mean_rate",
-    "pass_at_k",
-    "pass_hat_k",
-    "rerun_standard_error",
-    "wilson_interval",
-    "within_variance",
-]
-
 _ROUNDS_TO_ONE = 40  # exp(-40) < 2**-54: 1 minus less than that is 1.0
 _ROUNDS_TO_ZERO = 746  # exp(-746) < 2**-1075: below half of the smallest float
 _ROUNDING_NOISE = 1e-20  # a sum of squares below this is made of rounding errors

@@ -11,11 +11,11 @@ A "gap" is one problem's difference in score. Nothing here prints or writes.
 Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.
 """
 
-from halo_forge.comparison.board import Leaderboard, Standing
+from halo_forge.comparison.board import Leaderboard
 from halo_forge.comparison.entry import compare, leaderboard, side_by_side, tabulate
-from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Requirement, Rule
+from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.gathering import gather
-from halo_forge.comparison.types import Absent, Category, Change, Comparison, Direction, Method, Pair, Row
+from halo_forge.comparison.types import Absent, Change, Comparison, Method, Pair, Row
 
 OFFERED = """
     absent board build causes checks cut_answers decision feedback_gain gate grid interim limited_episodes lost_samples
@@ -25,11 +25,8 @@ OFFERED = """
 __all__ = [
     "Absent",
     "Candidate",
-    "Category",
     "Change",
     "Comparison",
-    "Direction",
-    "Gate",
     "GateOutcome",
     "Leaderboard",
     "Method",
@@ -37,7 +34,6 @@ __all__ = [
     "Requirement",
     "Row",
     "Rule",
-    "Standing",
     "compare",
     "gather",
     "leaderboard",
