@@ -48,9 +48,7 @@ def failed_by_all_note(tests: Mapping[str, Sequence[str]]) -> Iterator[str]:
         first, *others = tests[task]
         listed.append(f"{first[:_MAX_NAME_CHARS]}{f' and {len(others)} more' if others else ''} in {task}")
     if listed:
-        yield (
-            say(
-                f"every model failed the same tests in {pluralise(len(tests), 'task')}; "
-                f"check that the prompts ask for what they test: {', '.join(listed)}; [[--format]] json lists them all"
-            )
+        yield say(
+            f"every model failed the same tests in {pluralise(len(tests), 'task')}; "
+            f"check that the prompts ask for what they test: {', '.join(listed)}; [[--format]] json lists them all"
         )

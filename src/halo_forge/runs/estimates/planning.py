@@ -209,11 +209,9 @@ class Workload:
             return
         limit = "" if self.agent.max_cost is None else ", and not at all against an episode's limit"
         others = "" if prices.source == "user" else " with the other prices"
-        yield (
-            say(
-                "the price of cached tokens is not known, and an agent reads mostly those; unless the service states "
-                f"its costs, they count in full in the run's cost{limit}; give [[--price-cached]]{others}"
-            )
+        yield say(
+            "the price of cached tokens is not known, and an agent reads mostly those; unless the service states "
+            f"its costs, they count in full in the run's cost{limit}; give [[--price-cached]]{others}"
         )
 
     def _long_reference_warnings(self) -> Iterator[str]:
@@ -226,13 +224,11 @@ class Workload:
             advice = (
                 "raise its max_tokens" if has_own_limit else say(f"give [[--max-tokens {suitable_max_tokens(tokens)}]]")
             )
-            yield (
-                say(
-                    f"references longer than the token limit: about {len(too_long)} of {len(references)} "
-                    f"('{longest.id}' has about {tokens:,} tokens, and the limit is {self._code_limit(longest):,}); "
-                    "a right answer may be cut off, so ",
-                    advice,
-                )
+            yield say(
+                f"references longer than the token limit: about {len(too_long)} of {len(references)} "
+                f"('{longest.id}' has about {tokens:,} tokens, and the limit is {self._code_limit(longest):,}); "
+                "a right answer may be cut off, so ",
+                advice,
             )
 
     def _code_limit(self, problem: Problem) -> int:
