@@ -30,7 +30,6 @@ from halo_forge.cli.container.sharing import Shared, shared_by
 from halo_forge.cli.container.start import CACHE, Start, User
 from halo_forge.errors import Cancelled, HaloForgeError, UserError, convert_errors, last_line, os_errors, quote_path
 from halo_forge.host import HOST_VARIABLE, Host, program, user_shell
-from halo_forge.report.tracking.base import TRACKERS
 from halo_forge.settings.roles import Role
 
 _PREFIX = "/host"
@@ -50,6 +49,7 @@ _IMAGE_DIRECTORIES = {
     "usr",
     "var",
 }
+_TRACKERS = ("mlflow", "tensorboard", "trackio", "wandb")  # each has an extra of its name
 _POLL_S = 0.5
 _STOPS_BEFORE_KILL = 3  # the command itself gets the first two
 _KILLED_STATUS = 137
@@ -141,7 +141,7 @@ def _certain_parts(shared: Shared) -> Iterator[str]:
     """The parts that the options alone show to be needed. The command asks for any other."""
     if any(os.path.isdir(model) or model.endswith("_final") for model in shared.local_models):
         yield "train"
-    yield from (tracker for tracker in TRACKERS if tracker in shared.trackers)
+    yield from (tracker for tracker in _TRACKERS if tracker in shared.trackers)
 
 
 def _make_folders(shared: Shared, stack: ExitStack) -> None:

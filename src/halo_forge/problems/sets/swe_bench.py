@@ -7,6 +7,8 @@ module only reads records; `halo_forge.tasks.swe_bench` builds and judges them.
 from __future__ import annotations
 
 import io
+import json
+from contextlib import suppress
 from dataclasses import replace
 from typing import Annotated, NamedTuple
 
@@ -14,7 +16,6 @@ from pydantic import BeforeValidator, Field
 
 from halo_forge._util.readers.files import Record, Source, read_records
 from halo_forge.errors import ProblemFileError, convert_errors, quote
-from halo_forge.models.messages import parse_if_json
 from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.records.fields import Characters, Code, Label, StrictRecord, checked
 from halo_forge.problems.selection import Selection
@@ -41,7 +42,10 @@ _EVAL_TYPE = "pass_and_fail"
 
 def _from_json(value: object) -> object:
     """The data sets store their lists as JSON text."""
-    return [] if value is None else parse_if_json(value)
+    if isinstance(value, str):
+        with suppress(ValueError, RecursionError):
+            return json.loads(value)
+    return [] if value is None else value
 
 
 _Tests = Annotated[list[Characters], BeforeValidator(_from_json)]
