@@ -39,7 +39,6 @@ class Staleness:
         changes: the problems that need new answers or verdicts.
         judges_all: whether every answer gets a new verdict, whatever `changes` says.
         has_other_judge: whether the judge's settings or tools differ from the stored ones.
-        has_other_revision: whether some verdicts are redone because of a new revision of the judge.
         refused: the problems with other prompts, if the run is refused for them.
         reasons: why answers are judged again, in words.
     """
@@ -47,7 +46,6 @@ class Staleness:
     changes: Changes = field(default_factory=Changes)
     judges_all: bool = False
     has_other_judge: bool = False
-    has_other_revision: bool = False
     refused: frozenset[str] = frozenset()
     reasons: tuple[str, ...] = ()
     answered: frozenset[str] = frozenset()  # the problems with stored answers; only known if something has changed
@@ -131,7 +129,6 @@ def find_staleness(
         changes=replace(changes, rejudged=None) if judges_all else changes,
         judges_all=judges_all,
         has_other_judge=bool(judge_changes),
-        has_other_revision=bool(outdated),
         reasons=tuple(_reasons(run, retested, judge_changes, has_other_revision=bool(outdated))),
         answered=answered,
     )
