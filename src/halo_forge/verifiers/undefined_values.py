@@ -7,7 +7,8 @@
 
 These flags are no part of a run's `compile_flags`, and precompiled headers do not depend on them.
 
-Limits: memory from ``malloc`` or ``new`` gets no pattern, and neither does a program with large arrays.
+Limits: memory from ``malloc`` or ``new`` gets no pattern, and neither does a program with large arrays. If a C
+program's output differs from run to run, only its exit status shows the effect of a made-up value.
 """
 
 from __future__ import annotations
@@ -106,10 +107,16 @@ def run_guarded(language: Language, command: Command, run: Callable[[Command], E
     if language is not Language.C or execution.exit_code != 0 or MISSING_RETURN.encode() not in execution.stderr:
         return execution
 
-    second = run(replace(command, env={**command.env, _SECOND_RUN: "1"}))
+    with_other_value = replace(command, env={**command.env, _SECOND_RUN: "1"})
+    second = run(with_other_value)
     if second.killed_by is not None or (second.exit_code, second.stdout) == (0, execution.stdout):
         return execution
-    return replace(second, exit_code=1) if second.exit_code == 0 else second
+    if second.exit_code != 0:
+        return second
+
+    # A time, an address or a random number differs in any two runs, whatever the made-up value.
+    is_repeatable = run(command).stdout == execution.stdout and run(with_other_value).stdout == second.stdout
+    return replace(second, exit_code=1) if is_repeatable else execution
 
 
 def note_in(stderr: str) -> str:
