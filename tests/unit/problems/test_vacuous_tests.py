@@ -2,9 +2,10 @@
 
 import pytest
 
+from halo_forge.problems.checks.set_warnings import findings_in
 from halo_forge.problems.checks.vacuous_tests import only_prints
 from halo_forge.types import Language, Problem
-from halo_forge.verifiers.python.idle_lines import with_assertions
+from halo_forge.verifiers.python.idle_lines import repaired_tests, with_assertions
 
 
 @pytest.mark.parametrize(
@@ -76,6 +77,24 @@ def test_python_tests_that_cannot_fail_are_repaired_or_recognised(tests: str, ki
 )
 def test_a_repair_keeps_the_other_code_and_its_line_numbers(tests: str, repaired: str) -> None:
     assert with_assertions(tests) == repaired
+
+
+@pytest.mark.parametrize(
+    ("tests", "reference", "stays"),
+    [
+        ("cache = Cache()\n'key' in cache\nassert cache.misses == 1", None, True),
+        ("vector = Vector(1)\nvector == 'text'\nassert vector == Vector(1)", None, True),
+        ("cache = Cache()\n'key' in cache\nassert cache.misses == 1", "class Cache: ...", False),
+        ("stack = Stack([1])\nstack.pop() == 1", None, False),
+        ("assert f(1) == 1\nf(3) == 9", None, False),
+    ],
+)
+def test_a_comparison_that_may_be_there_for_its_effect_stays_with_a_warning(
+    tests: str, reference: str | None, stays: bool
+) -> None:
+    problem = Problem("a", "p", Language.PYTHON, tests=tests, solution=reference)
+    assert (repaired_tests(problem) == tests) is stays
+    assert any("is not checked" in what for what, _, _ in findings_in([problem])) is stays
 
 
 C_HELPER = 'static void expect(int ok) { if (!ok) { failures++; puts("FAIL: assert"); } }\n'

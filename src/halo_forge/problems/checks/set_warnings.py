@@ -14,6 +14,7 @@ from halo_forge.problems.checks.vacuous_tests import only_prints
 from halo_forge.solvers.naming import tested_names
 from halo_forge.types import Language, Problem
 from halo_forge.types.calls import OWN_SUITE_START
+from halo_forge.verifiers.python.idle_lines import repaired_tests, with_assertions
 from halo_forge.verifiers.readings import rival_languages
 
 _MAX_LISTED = 3
@@ -22,6 +23,13 @@ _COMPARES = re.compile(r"\bassert\b.*== *+(?!None|null)|assert\w*Equal\(")
 
 def has_idle_test(problem: Problem) -> bool:
     return problem.language is Language.PYTHON and problem.fault is None and only_prints(problem)
+
+
+@remembered(bool)
+def _has_unchecked_comparison(problem: Problem) -> bool:
+    if problem.language is not Language.PYTHON or problem.calls is not None or problem.tests is None:
+        return False
+    return repaired_tests(problem) != with_assertions(problem.tests)
 
 
 def _may_be_calls(problem: Problem) -> bool:
@@ -44,6 +52,10 @@ _CHECKS: dict[Callable[[Problem], bool], tuple[str, str]] = {
     _has_doubtful_language: (
         "the prompt names only another language than the one that is assumed",
         say("state it with [[--key language=NAME]]"),
+    ),
+    _has_unchecked_comparison: (
+        "the result of a comparison in the tests is not checked",
+        "if it has to be true, write it as: assert f(1) == 2",
     ),
     _may_be_calls: (
         "the prompt mentions a function, but the cases are read as standard input",

@@ -12,8 +12,10 @@ from itertools import accumulate
 
 from halo_forge._util import python_syntax
 from halo_forge._util.caching.lru import LruCache
+from halo_forge.types import Problem
 from halo_forge.verifiers.inside.source import UNPARSABLE
 from halo_forge.verifiers.inside.syntax import is_test_case
+from halo_forge.verifiers.python.processes import runs_in_process
 
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
 # A suite is parsed only if a statement has "assert (", or has a comparison and does not start with "assert".
@@ -21,8 +23,20 @@ _MAY_BE_IDLE = re.compile(r"assert[ \t]*\(|(?:^|;)[ \t]*+(?!assert\b)[^;\n]*(?:[
 _READS_RESULT = re.compile(r"\.(?:wasSuccessful|failures|errors)\b")  # of a run of unittest
 
 
+def repaired_tests(problem: Problem) -> str:
+    """The tests of a problem `with_assertions`.
+
+    Tests of the answer's classes may compare objects for the operator's effect, as in ``"key" in cache``. If they have
+    assertions, and no reference can show what is meant, their bare comparisons stay.
+    """
+    tests = problem.tests or ""
+    if (repaired := with_assertions(tests)) == tests or problem.solution is not None or not runs_in_process(problem):
+        return repaired
+    return with_assertions(tests, True)
+
+
 @LruCache
-def with_assertions(tests: str) -> str:
+def with_assertions(tests: str, may_test_operators: bool = False) -> str:
     """The suite with an assertion in place of each line like ``f(1) == 2`` or ``assert (f(1) == 2, "message")``."""
     if len(tests) > _MAX_CHARS or not (_MAY_BE_IDLE.search(tests) or "TextTestRunner" in tests):
         return tests
@@ -33,7 +47,8 @@ def with_assertions(tests: str) -> str:
         return tests
 
     expects_failures = "xfail" in tests or "expectedFailure" in tests  # any comparison may then be there to raise
-    guarded = set(nodes) if expects_failures else _may_raise_on_purpose(nodes)
+    keeps_comparisons = expects_failures or (may_test_operators and any(map(_is_assertion, nodes)))
+    guarded = set(nodes) if keeps_comparisons else _may_raise_on_purpose(nodes)
     statements = [node for node in nodes if isinstance(node, ast.Assert) or node not in guarded]
     assertions = {node: _meant_assertion(node) for node in statements if isinstance(node, ast.stmt)}
     assertions |= _checked_runs(tests, nodes)
@@ -48,6 +63,10 @@ def with_assertions(tests: str) -> str:
             text = ast.unparse(assertion).replace(" ", " " + "\\\n" * (last_line - node.lineno), 1)
             source[start + node.col_offset : end + (node.end_col_offset or 0)] = text.encode()
     return source.decode()
+
+
+def _is_assertion(node: ast.AST) -> bool:
+    return isinstance(node, ast.Assert) or (isinstance(node, ast.Attribute) and node.attr.startswith("assert"))
 
 
 def _position(statement: ast.stmt) -> tuple[int, int]:

@@ -46,7 +46,7 @@ from halo_forge.verifiers.forgery import describe_python_forgery
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.python.batches import PARSED, run_in_batches
 from halo_forge.verifiers.python.harness import with_harness
-from halo_forge.verifiers.python.idle_lines import with_assertions
+from halo_forge.verifiers.python.idle_lines import repaired_tests
 from halo_forge.verifiers.python.in_function import in_function
 from halo_forge.verifiers.python.processes import runs_in_process
 from halo_forge.verifiers.python.reports import SuiteRun, read_report, suite_verdict, why_not_parsed
@@ -139,7 +139,7 @@ class PythonVerifier:
         """The problem with assertions in place of its bare comparisons, unless published scores rest on its tests."""
         if problem.has_fixed_standard or problem.calls is not None or problem.tests is None:
             return problem
-        if (tests := with_assertions(problem.tests)) == problem.tests:
+        if (tests := repaired_tests(problem)) == problem.tests:
             return problem
 
         # Such a line has never failed, so its author has not noticed if it is wrong.
