@@ -266,3 +266,9 @@ def test_a_problem_without_an_answer_has_a_sample_without_a_verdict(
     assert unanswered[1] is ErrorCause.NO_ANSWER
 
     assert "there is no sample in it" in fault(write(tmp_path / "none.json", json.dumps(rows[1:])))
+
+
+def test_an_empty_list_is_no_sample_if_another_line_has_the_answers(tmp_path: Path) -> None:
+    rows = [{"question_id": 0, "code_list": texts} for texts in ([], ["a", "b"], [])]
+    samples = read_samples(str(write(tmp_path / "s.json", json.dumps(rows))), PROBLEMS)
+    assert [(sample.index, sample.text) for sample in samples] == [(0, "a"), (1, "b")]

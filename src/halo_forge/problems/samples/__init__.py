@@ -30,6 +30,7 @@ from halo_forge.problems.samples.formats import (
     SampleIndices,
     SampleOptions,
     read_file,
+    without_needless_empty_lists,
 )
 from halo_forge.types import FinishReason, JSONObject, Sample, SampleForm, SampleKey
 
@@ -89,7 +90,7 @@ def _read_numbered_samples(
     else:
         skip = partial(indices.skip, without) if without and not options.keys else None
         answers = read_file(path, source, problem_set, skip, options.keys)
-    for answer in answers:
+    for answer in without_needless_empty_lists(answers):
         total_count += 1
         unanswered_count += answer.fields.get("finish_reason") is FinishReason.NO_ANSWER
         problem_id = ids.find(answer)

@@ -98,6 +98,7 @@ class GivenSample:
         source, item: the file, and the position in it if there is one, for error messages.
         index: the sample's number, if the file gives one.
         is_extracted: whether the text is the program that a harness has taken out of an answer.
+        is_empty_list: whether it stands for a list without samples, and so counts only if its problem has no others.
     """
 
     problem: str
@@ -107,6 +108,7 @@ class GivenSample:
     item: Item | None = None
     index: int | None = None
     is_extracted: bool = False
+    is_empty_list: bool = False
 
     def error(self, message: str) -> UserError:
         return self.source.invalid(message, self.item)
@@ -120,6 +122,23 @@ def _no_answer(problem: str, source: Source, item: Item) -> GivenSample:
     """The sample of a problem that is listed without an answer. Dropping the problem would raise the score."""
     fields = {"text": "", "form": SampleForm.SOLUTION, "finish_reason": FinishReason.NO_ANSWER}
     return GivenSample(problem, fields, {"task_id": problem, "solution": None}, source, item)
+
+
+def _empty_list(problem: str, source: Source, item: Item) -> GivenSample:
+    return replace(_no_answer(problem, source, item), is_empty_list=True)
+
+
+def without_needless_empty_lists(answers: Iterable[GivenSample]) -> Iterator[GivenSample]:
+    """The answers, and then one empty list of each problem that has none. A second attempt may have added some."""
+    answered: set[str] = set()
+    empty_lists: dict[str, GivenSample] = {}
+    for answer in answers:
+        if answer.is_empty_list:
+            empty_lists.setdefault(answer.problem, answer)
+        else:
+            answered.add(answer.problem)
+            yield answer
+    yield from (answer for problem, answer in empty_lists.items() if problem not in answered)
 
 
 def read_file(
@@ -184,7 +203,8 @@ def _named_samples(record: Record, keys: Keys, source: Source) -> list[GivenSamp
         raise _refusal("no 'task_id'; add the id of the problem that it answers", record, source)
     form = SampleForm.COMPLETION if name == "completion" else SampleForm.SOLUTION
     problem = _problem_id(id_key, record, source)
-    return [text_answer(problem, text, form, source, record) for text in texts] or [_no_answer(problem, source, record)]
+    answers = [text_answer(problem, text, form, source, record) for text in texts]
+    return answers or [_empty_list(problem, source, record)]
 
 
 def _flattened(value: Any) -> Iterator[Any]:
@@ -287,7 +307,7 @@ def _list_samples(key: str, record: Record, source: Source) -> Iterator[GivenSam
         sample.is_extracted = is_extracted and not _FENCE.search(text)
         yield sample
     if not texts:
-        yield _no_answer(problem, source, record)
+        yield _empty_list(problem, source, record)
 
 
 def _plain_sample(record: Record, source: Source) -> GivenSample:
