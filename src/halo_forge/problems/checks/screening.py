@@ -5,18 +5,23 @@ It stores nothing. Projects are not screened, because their verifiers check the 
 
 from __future__ import annotations
 
+import ast
+import re
 from dataclasses import replace
 from typing import NamedTuple
 
 from halo_forge.advice import say
 from halo_forge.answers.code_blocks import code_block
+from halo_forge.answers.extract import extract_program
 from halo_forge.errors import quote
 from halo_forge.problems.checks.set_warnings import python_stub, stub_to_try
-from halo_forge.types import Limits, Outcome, Problem, Sample, TestStyle, Verdict
+from halo_forge.problems.records.code_prompts import parse_python
+from halo_forge.types import Language, Limits, Outcome, Problem, Sample, TestStyle, Verdict
 from halo_forge.verifiers.references import Verify
 
 _STUB_RESULTS = ("None", "object()")  # one is false and one is true, so "assert not f(4)" rejects one of them
 _MORE_TIME = 3  # a reference that has run out of time gets this multiple of the limit in its second run
+_MISSING_NAME = re.compile(r"(?:NameError: name|cannot import name|No module named) '(\w+)")
 
 
 class Screened(NamedTuple):
@@ -24,7 +29,7 @@ class Screened(NamedTuple):
 
     Attributes:
         fault: why it has to be left out; see `Problem.fault`.
-        reference_fails: also true for a reference that is no program in the problem's language, which is no fault.
+        reference_fails: also true for a reference that is no whole program in this language, which is no fault.
         is_certain: false if one of them got no verdict, which may be different next time.
     """
 
@@ -72,8 +77,37 @@ def _screen_reference(verify: Verify, problem: Problem, limits: Limits) -> Scree
         if not alone.passed:
             return Screened(reference_fails=True, is_certain=alone.score is not None)
 
+    if problem.language is Language.PYTHON and _is_incomplete(problem, reference, verdict):
+        return Screened(reference_fails=True)
+
     what = f"the reference of problem {quote(problem.id)} fails its tests ({verdict.outcome})"
     return Screened(say(f"{what}; see halo-forge data check, or ignore references with [[--key solution=]]"), True)
+
+
+def _is_incomplete(problem: Problem, reference: Sample, verdict: Verdict) -> bool:
+    """Whether a Python reference fails whatever the tests: it is starter code, or lacks a module or a name.
+
+    A name that only the tests mention may be a mistake of theirs.
+    """
+    code = extract_program(problem, reference)
+    program = problem.program_of(code, reference.form) if isinstance(code, str) else ""
+    if (tree := parse_python(program)) is not None and all(map(_does_nothing, tree.body)):
+        return True
+
+    missing = _MISSING_NAME.search(verdict.detail)
+    return missing is not None and missing[1] in {
+        problem.entry_point,
+        *re.findall(r"\w+", f"{program} {problem.prompt}"),
+    }
+
+
+def _does_nothing(statement: ast.stmt) -> bool:
+    match statement:
+        case ast.FunctionDef(body=body) | ast.AsyncFunctionDef(body=body) | ast.ClassDef(body=body):
+            return all(map(_does_nothing, body))
+        case ast.Pass() | ast.Raise() | ast.Import() | ast.ImportFrom() | ast.Expr(value=ast.Constant()):
+            return True
+    return False
 
 
 def _with_more_time(problem: Problem, verdict: Verdict, limits: Limits) -> Problem:

@@ -78,6 +78,26 @@ def test_only_a_program_that_fails_twice_costs_its_problem(
     assert (found.fault is not None, found.is_certain, list(remaining)) == (is_left_out, is_certain, [])
 
 
+@pytest.mark.parametrize(
+    ("reference", "detail", "is_left_out"),
+    [
+        ('def f(n):\n    """Your code."""\n    pass', "AssertionError", False),
+        ("def f(n):\n    raise NotImplementedError", "NotImplementedError", False),
+        ("import scipy\ndef f(n): return n", "ModuleNotFoundError: No module named 'scipy'", False),
+        ("def f(n): return reduce(max, n)", "NameError: name 'reduce' is not defined", False),
+        ("def solve(n): return n", "NameError: name 'f' is not defined", False),
+        (SQUARE, "NameError: name 'is_close' is not defined", True),
+        (SQUARE, "AssertionError", True),
+    ],
+)
+def test_a_reference_that_is_incomplete_says_nothing_about_the_tests(
+    reference: str, detail: str, is_left_out: bool
+) -> None:
+    square = Problem("a", "Write f(n).", Language.PYTHON, tests="assert f(3) == 9", solution=reference)
+    found = screen(lambda *_: Verdict("a", 0, Outcome.WRONG_ANSWER, compiled=True, detail=detail), square, Limits())
+    assert (found.fault is not None, found.reference_fails) == (is_left_out, True)
+
+
 @pytest.mark.extended
 def test_a_problem_whose_reference_fails_is_not_sampled_and_no_reference_is_judged_again(
     screened_ids: list[str],
