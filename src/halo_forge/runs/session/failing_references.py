@@ -17,8 +17,11 @@ from pathlib import Path
 
 from halo_forge._util.readers.loader_names import without_function
 from halo_forge.errors import UserError, pluralise
+from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.checks import set_warnings
 from halo_forge.problems.checks.screening import needs_screening
+from halo_forge.problems.records.keys import Keys
+from halo_forge.problems.samples import SampleOptions, read_samples
 from halo_forge.problems.spill import size_of_tests
 from halo_forge.results.schema import Result
 from halo_forge.runs.session.judging import Judging, runs_tests
@@ -50,7 +53,7 @@ def with_screening(judging: Judging, spec: RunSpec, output: Path, listener: List
     Raises `UserError` if no problem is left.
     """
     problems, starts_over = judging.problems, spec.fresh or spec.rejudge
-    leaves_out = problems.is_own and runs_tests(spec.verifier) and _has_own_rules(judging, spec)
+    leaves_out = problems.is_own and runs_tests(spec.verifier) and _has_own_rules(judging, spec, output)
     screener = Screener(
         partial(judge, judging.verifier),
         judging.config.limits,
@@ -74,14 +77,29 @@ def with_screening(judging: Judging, spec: RunSpec, output: Path, listener: List
     return replace(judging, problems=problems, screener=screener)
 
 
-def _has_own_rules(judging: Judging, spec: RunSpec) -> bool:
+def _has_own_rules(judging: Judging, spec: RunSpec, output: Path) -> bool:
     """Whether the run need not count the problems as another harness does, and its references are not its samples."""
-    reading = judging.problems.reading
+    return judging.protocol is None and not _scores_references(judging.problems, spec, output)
+
+
+def _scores_references(problem_set: ProblemSet, spec: RunSpec, output: Path) -> bool:
+    """Whether the answers are also the references. Leaving out the failing ones would leave out every wrong answer."""
+    reading = problem_set.reading
     if reading is not None and reading.reference == dict(spec.key).get("solution", "solution"):
         with suppress(OSError):
-            if spec.samples_file is not None and os.path.samefile(spec.samples_file, judging.problems.source):
-                return False  # leaving out the failing "references" would leave out every wrong answer
-    return judging.protocol is None
+            if spec.samples_file is not None and os.path.samefile(spec.samples_file, problem_set.source):
+                return True
+
+    references = {problem.id: problem.solution.strip() for problem in problem_set.problems if problem.solution}
+    if not references or (spec.samples_file is None and spec.policy.asks_model):
+        return False
+
+    # The file may be a copy, or the run may be updated. Any other file ends this at its first sample.
+    path, key = (RunFiles.of(output).samples, {}) if spec.samples_file is None else (spec.samples_file, spec.key)
+    with suppress(UserError):
+        samples = read_samples(str(path), problem_set, options=SampleOptions(Keys.of(key), skips_unknown=True))
+        return all(sample.text.strip() == references.get(sample.problem_id) for sample in samples)
+    return False
 
 
 def warn_about_set(judging: Judging, listener: Listener, *, before_requests: bool = False) -> None:

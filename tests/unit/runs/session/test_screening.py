@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -9,11 +10,14 @@ from typing import Any
 
 import pytest
 
-from halo_forge import Judge, rewards
+from halo_forge import Judge, load_result, rewards
 from halo_forge.problems import load_problems
 from halo_forge.problems.checks.screening import Screened, screen
+from halo_forge.runs.execute import execute
 from halo_forge.runs.session import failing_references, screening
+from halo_forge.runs.updating import update_spec
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, Verdict
+from halo_forge.types.events import ignore
 from support.runs.running import RIGHT, WRONG, passes, plan, problem, refusal, run, write_answers, write_lines
 
 pytestmark = pytest.mark.usefixtures("folder")
@@ -51,7 +55,7 @@ def write_set() -> None:
     """The tests of ``b`` reject its reference, and accept the wrong answer."""
     broken = problem("b", solution=RIGHT, cases=[{"expected_output": "no"}])
     write_lines("p.jsonl", [problem("a", solution=RIGHT), broken])
-    write_answers(a=[RIGHT], b=[RIGHT])
+    write_answers(a=[f"Here it is.\n{RIGHT}"], b=[RIGHT])
 
 
 @pytest.mark.parametrize(
@@ -147,9 +151,15 @@ def test_a_set_whose_references_all_fail_is_refused_unless_they_are_ignored() ->
     assert passes(run(key={"solution": ""})[0]) == {"a": (2, 2)}
 
 
-def test_answers_in_the_file_of_their_problems_are_not_taken_for_references() -> None:
+@pytest.mark.parametrize("file", ["p.jsonl", "m.jsonl"])
+def test_answers_in_the_file_of_their_problems_are_not_taken_for_references(file: str) -> None:
     write_lines("p.jsonl", [problem("a", solution=RIGHT), problem("b", solution=WRONG)])
-    assert passes(run(samples_file="p.jsonl")[0]) == {"a": (1, 1), "b": (1, 0)}
+    write_answers(a=[RIGHT], b=[WRONG])
+    result, _ = run(samples_file=file)
+    assert passes(result) == {"a": (1, 1), "b": (1, 0)}
+
+    with update_spec(load_result("r.json"), {"workers": 1}) as spec:
+        assert passes(execute(spec, ignore, threading.Event())) == passes(result)
 
 
 @pytest.mark.parametrize(("name", "is_own"), [("HumanEval/0", False), ("mine", True)])
