@@ -134,3 +134,17 @@ def test_an_update_says_what_only_the_command_of_the_run_can_do(
 
     write_lines("p.jsonl", [first])
     assert "if you have removed it, repeat the command" in refusal(update)
+
+
+def test_the_command_says_why_a_problem_is_left_out(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    write_problems("ab")
+    write_answers(a=[RIGHT], b=[RIGHT])
+    run(samples=1)
+    first, second = read_lines("p.jsonl")
+    write_lines("p.jsonl", [first, second | {"solution": WRONG}])
+
+    monkeypatch.setattr("sys.argv", ["halo-forge", "benchmark", "update", "r.json"])
+    assert app.run() == NOT_DONE
+    assert "the reference of problem 'b' fails its tests" in " ".join(capsys.readouterr().err.split())

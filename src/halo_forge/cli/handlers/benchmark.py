@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.verbose import is_verbose
+from halo_forge.advice import say
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.command_lines import as_suite_command, changed_command
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions, UpdateOptions
@@ -97,6 +98,9 @@ def _update(before: Result, settings: Mapping[str, Any]) -> int:
     if rest and (later := after.total_missing - after.missing):
         what = pluralise(later, "later try needs", "later tries need")
         note(f"note: {what} the model; {REPEAT_THE_RUN}")
+    for caveat in after.caveats:
+        if caveat.kind == "unjudgeable":  # no summary is printed, and the stored verdicts don't have this reason
+            Display(err())(Note.warning(say(f"{quote_path(after.path)}: ", caveat.what)))
     if after.why_invalid is not None:
         Display(err())(Note.warning(f"{quote_path(after.path)}: {after.why_invalid}"))
     return _exit_status(after)
