@@ -14,7 +14,7 @@ from halo_forge.verifiers.tools.installed import Tool
 _OPENING_TAG = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
 _OUTER_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end
 _EXIT = re.compile(r"(?<![\w$>:])exit(?=\s*\(\s*[^\s)])")  # with a status
-_ASSERT = re.compile(r"(?<![\w$>:\\])(?<!function )\\?assert(?=\s*\()")  # a call
+_ASSERT = re.compile(r"(?P<definition>\bfunction[\s&]++)?(?<![\w$>:\\])\\?assert(?=\s*\()")
 # PHP's own `assert` obeys settings that the answer can change at any time.
 _OWN_ASSERT = (
     "(static function ($assertion, $description = '{call}') {{ if ($assertion) return true; "
@@ -33,6 +33,8 @@ def _with_own_assert(tests: str) -> str:
     code, copied_to = LEXER.mask_literals(tests), 0
     pieces: list[str] = []
     for name in _ASSERT.finditer(code):
+        if name["definition"]:
+            continue
         call = " ".join(tests[name.start() : end_of_brackets(code, "()", name.end())].split())
         pieces += tests[copied_to : name.start()], _OWN_ASSERT.format(call=re.sub(r"['\\]", r"\\\g<0>", call))
         copied_to = name.end()
