@@ -31,6 +31,7 @@ from halo_forge.runs.session.time_limit import Deadline
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
+from halo_forge.store.identity import started_run
 from halo_forge.store.resume import peek
 from halo_forge.types import Caveat, Problem, TestStyle
 from halo_forge.types.events import Listener, Note, waiting
@@ -91,7 +92,9 @@ def _scores_references(problem_set: ProblemSet, spec: RunSpec, output: Path) -> 
                 return True
 
     references = {problem.id: problem.solution.strip() for problem in problem_set.problems if problem.solution}
-    if not references or (spec.samples_file is None and spec.policy.asks_model):
+    if not references:
+        return False
+    if spec.samples_file is None and (spec.policy.asks_model or started_run(RunFiles.of(output)).is_generated):
         return False
 
     # The file may be a copy, or the run may be updated. Any other file ends this at its first sample.
