@@ -37,6 +37,12 @@ def with_vacuous_problems(problem_set: ProblemSet) -> ProblemSet:
     return problem_set.keeping(tuple(restored))
 
 
+def with_chosen_untested_problems(selected: ProblemSet) -> ProblemSet:
+    """The selection without faults if none of its problems has tests. It is then like a set that is only compiled."""
+    are_untested = all(problem.fault == _untested_fault(problem) for problem in selected.problems)
+    return with_vacuous_problems(selected) if selected.problems and are_untested else selected
+
+
 def is_vacuous(problem: Problem) -> bool:
     """Whether `without_vacuous_problems` has given the problem its fault. Its stored verdicts then mean nothing."""
     return problem.fault is not None and problem.fault in (_untested_fault(problem), printing_fault(problem))

@@ -28,6 +28,7 @@ from halo_forge.problems.records.gaps import reject_infilling_problems
 from halo_forge.problems.records.keys import Keys
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
+from halo_forge.problems.vacuous import with_chosen_untested_problems
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.resuming.earlier_settings import name_for_files
 from halo_forge.runs.session.dependencies import mark_unavailable
@@ -93,8 +94,10 @@ def select_problems(
     only, keys = read_ids(settings.only), Keys.of(settings.key, shares_id=shares_id)
     filters: dict[str, Any] = {name: getattr(settings, name) for name in ("limit", "since", "until", "shuffle")}
     if isinstance(source, str | Path):
-        return load_problems(str(source), **filters, only=only, key=keys, is_preview=is_preview)
-    return load_selected(partial(load_rows, source), replace(Selection.of(**filters), keys=keys), only)
+        selected = load_problems(str(source), **filters, only=only, key=keys, is_preview=is_preview)
+    else:
+        selected = load_selected(partial(load_rows, source), replace(Selection.of(**filters), keys=keys), only)
+    return with_chosen_untested_problems(selected)
 
 
 def choose_problems(spec: RunSpec, *, is_preview: bool = False) -> ChosenProblems:

@@ -15,10 +15,11 @@ from halo_forge.problems import load_problems
 from halo_forge.problems.checks.screening import Screened, screen
 from halo_forge.runs.execute import execute
 from halo_forge.runs.session import failing_references, screening
+from halo_forge.runs.session.inputs import choose_problems
 from halo_forge.runs.updating import update_spec
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, Verdict
 from halo_forge.types.events import ignore
-from support.runs.running import RIGHT, WRONG, passes, plan, problem, refusal, run, write_answers, write_lines
+from support.runs.running import RIGHT, WRONG, passes, plan, problem, refusal, run, spec, write_answers, write_lines
 
 pytestmark = pytest.mark.usefixtures("folder")
 
@@ -158,8 +159,8 @@ def test_answers_in_the_file_of_their_problems_are_not_taken_for_references(file
     result, _ = run(samples_file=file)
     assert passes(result) == {"a": (1, 1), "b": (1, 0)}
 
-    with update_spec(load_result("r.json"), {"workers": 1}) as spec:
-        assert passes(execute(spec, ignore, threading.Event())) == passes(result)
+    with update_spec(load_result("r.json"), {"workers": 1}) as update:
+        assert passes(execute(update, ignore, threading.Event())) == passes(result)
 
 
 @pytest.mark.parametrize(("name", "is_own"), [("HumanEval/0", False), ("mine", True)])
@@ -176,6 +177,12 @@ def test_a_problem_without_tests_is_left_out_only_among_others_that_have_some() 
 
     assert [one.id for one in load_problems("p.jsonl").problems if one.fault] == ["b"]
     assert not any(one.fault for one in load_problems("bare.jsonl").problems)
+
+
+def test_problems_without_tests_are_kept_if_no_others_are_chosen() -> None:
+    write_lines("p.jsonl", [problem("a"), problem("b", cases=None)])
+    Path("ids.txt").write_text("b\n")
+    assert [one.fault for one in choose_problems(spec(only="ids.txt")).problems.problems] == [None]
 
 
 @pytest.mark.extended
