@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -9,12 +10,16 @@ from typing import Any
 
 import pytest
 
-from halo_forge import Judge, rewards
+from halo_forge import Judge, load_result, rewards
 from halo_forge.problems import load_problems
 from halo_forge.problems.checks.screening import Screened, screen
+from halo_forge.runs.execute import execute
 from halo_forge.runs.session import failing_references, screening
+from halo_forge.runs.session.inputs import choose_problems
+from halo_forge.runs.updating import update_spec
 from halo_forge.types import Case, Language, Limits, Outcome, Problem, Sample, Verdict
-from support.runs.running import RIGHT, WRONG, passes, plan, problem, refusal, run, write_answers, write_lines
+from halo_forge.types.events import ignore
+from support.runs.running import RIGHT, WRONG, passes, plan, problem, refusal, run, spec, write_answers, write_lines
 
 pytestmark = pytest.mark.usefixtures("folder")
 
@@ -51,7 +56,7 @@ def write_set() -> None:
     """The tests of ``b`` reject its reference, and accept the wrong answer."""
     broken = problem("b", solution=RIGHT, cases=[{"expected_output": "no"}])
     write_lines("p.jsonl", [problem("a", solution=RIGHT), broken])
-    write_answers(a=[RIGHT], b=[RIGHT])
+    write_answers(a=[f"Here it is.\n{RIGHT}"], b=[RIGHT])
 
 
 @pytest.mark.parametrize(
@@ -76,6 +81,26 @@ def test_only_a_program_that_fails_twice_costs_its_problem(
 
     found = screen(verify, Problem("a", "p", Language.C, cases=(Case("", "1"),), solution="code"), Limits())
     assert (found.fault is not None, found.is_certain, list(remaining)) == (is_left_out, is_certain, [])
+
+
+@pytest.mark.parametrize(
+    ("reference", "detail", "is_left_out"),
+    [
+        ('def f(n):\n    """Your code."""\n    pass', "AssertionError", False),
+        ("def f(n):\n    raise NotImplementedError", "NotImplementedError", False),
+        ("import scipy\ndef f(n): return n", "ModuleNotFoundError: No module named 'scipy'", False),
+        ("def f(n): return reduce(max, n)", "NameError: name 'reduce' is not defined", False),
+        ("def solve(n): return n", "NameError: name 'f' is not defined", False),
+        (SQUARE, "NameError: name 'is_close' is not defined", True),
+        (SQUARE, "AssertionError", True),
+    ],
+)
+def test_a_reference_that_is_incomplete_says_nothing_about_the_tests(
+    reference: str, detail: str, is_left_out: bool
+) -> None:
+    square = Problem("a", "Write f(n).", Language.PYTHON, tests="assert f(3) == 9", solution=reference)
+    found = screen(lambda *_: Verdict("a", 0, Outcome.WRONG_ANSWER, compiled=True, detail=detail), square, Limits())
+    assert (found.fault is not None, found.reference_fails) == (is_left_out, True)
 
 
 @pytest.mark.extended
@@ -127,9 +152,15 @@ def test_a_set_whose_references_all_fail_is_refused_unless_they_are_ignored() ->
     assert passes(run(key={"solution": ""})[0]) == {"a": (2, 2)}
 
 
-def test_answers_in_the_file_of_their_problems_are_not_taken_for_references() -> None:
+@pytest.mark.parametrize("file", ["p.jsonl", "m.jsonl"])
+def test_answers_in_the_file_of_their_problems_are_not_taken_for_references(file: str) -> None:
     write_lines("p.jsonl", [problem("a", solution=RIGHT), problem("b", solution=WRONG)])
-    assert passes(run(samples_file="p.jsonl")[0]) == {"a": (1, 1), "b": (1, 0)}
+    write_answers(a=[RIGHT], b=[WRONG])
+    result, _ = run(samples_file=file)
+    assert passes(result) == {"a": (1, 1), "b": (1, 0)}
+
+    with update_spec(load_result("r.json"), {"workers": 1}) as update:
+        assert passes(execute(update, ignore, threading.Event())) == passes(result)
 
 
 @pytest.mark.parametrize(("name", "is_own"), [("HumanEval/0", False), ("mine", True)])
@@ -146,6 +177,12 @@ def test_a_problem_without_tests_is_left_out_only_among_others_that_have_some() 
 
     assert [one.id for one in load_problems("p.jsonl").problems if one.fault] == ["b"]
     assert not any(one.fault for one in load_problems("bare.jsonl").problems)
+
+
+def test_problems_without_tests_are_kept_if_no_others_are_chosen() -> None:
+    write_lines("p.jsonl", [problem("a"), problem("b", cases=None)])
+    Path("ids.txt").write_text("b\n")
+    assert [one.fault for one in choose_problems(spec(only="ids.txt")).problems.problems] == [None]
 
 
 @pytest.mark.extended
