@@ -111,6 +111,7 @@ C_HELPER = 'static void expect(int ok) { if (!ok) { failures++; puts("FAIL: asse
         ("cpp", 'int main() { std::cout << (f(1) == 2 ? "ok" : "no"); }', True),
         ("cpp", 'signed main() { if (f(1) != 2) { std::cout << "no"; return 1; } }', False),
         ("cpp", 'int32_t main() { if (f(1) != 2) { std::cout << "no"; return 1; } }', False),
+        ("cpp", "int main() { std::cout << f(1); }", True),
         ("javascript", "console.log(f(1));", True),
         ("cpp", "TEST(A, b) { std::cout << 1; EXPECT_EQ(f(1), 2); }", False),
         ("javascript", 'if (f(1) !== 2) console.error("FAIL");', True),
@@ -136,16 +137,3 @@ def test_tests_in_other_languages_only_print_if_nothing_in_them_fails(
     language: str, tests: str, is_vacuous: bool
 ) -> None:
     assert only_prints(Problem("a", "p", Language(language), tests=tests)) is is_vacuous
-
-
-@pytest.mark.parametrize(
-    ("language", "tests"),
-    [
-        ("cpp", "int main() { Stack<int> stack; stack.push(1); std::cout << stack.size(); }"),
-        ("typescript", "// @ts-expect-error\nconst text: string = first([1]);\nconsole.log(text);"),
-    ],
-)
-def test_tests_that_the_compiler_may_decide_are_kept_with_a_warning(language: str, tests: str) -> None:
-    problem = Problem("a", "p", Language(language), tests=tests)
-    assert not only_prints(problem)
-    assert any("check no result" in what for what, _, _ in findings_in([problem]))

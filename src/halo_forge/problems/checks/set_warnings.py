@@ -10,7 +10,7 @@ from halo_forge._util.caching.facts import remembered
 from halo_forge.advice import say
 from halo_forge.errors import first_few, pluralise
 from halo_forge.problems.cases.apps_notation import apps_readings
-from halo_forge.problems.checks.vacuous_tests import only_prints, only_uses_answer
+from halo_forge.problems.checks.vacuous_tests import only_prints
 from halo_forge.solvers.naming import tested_names
 from halo_forge.types import Language, Problem
 from halo_forge.types.calls import OWN_SUITE_START
@@ -56,10 +56,6 @@ _CHECKS: dict[Callable[[Problem], bool], tuple[str, str]] = {
     _has_unchecked_comparison: (
         "the result of a comparison in the tests is not checked",
         "if it has to be true, write it as: assert f(1) == 2",
-    ),
-    only_uses_answer: (
-        "the tests check no result, so every answer passes that compiles with them and does not crash",
-        "if the results matter, add assertions",
     ),
     _may_be_calls: (
         "the prompt mentions a function, but the cases are read as standard input",

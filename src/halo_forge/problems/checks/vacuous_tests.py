@@ -30,8 +30,6 @@ _FAILING_CALL = re.compile(
 )
 _CALL = re.compile(r"\b(\w++)\s*+!?\(")
 _MAIN_OR_MACRO = re.compile(r"(?<!void )(?<!func )(?<!fn )(?<!function )\b[mM]ain\s*\(|#\s*define\b")
-_COMPARES = re.compile(r"[=!]=|\?|\bif\b|equal|cmp", re.IGNORECASE)
-_WITHOUT_TYPE_CHECK = (Language.PYTHON, Language.BASH, Language.JAVASCRIPT, Language.PHP)
 _RETURNS_STATUS = re.compile(r"\breturn\b\s*+(?!(?:0|EXIT_SUCCESS)?\s*;)")
 
 
@@ -52,24 +50,6 @@ def only_prints(problem: Problem) -> bool:
         tree = None if may_fail else parse_python(tests)
         return tree is not None and _only_reports_comparisons(list(ast.walk(tree)), "pytest" in tests)
 
-    return _prints_without_failing(problem, tests) and not _may_test_types(problem, tests)
-
-
-@remembered(bool)
-def only_uses_answer(problem: Problem) -> bool:
-    """Whether a problem's tests check no result, but may be meant to show that the answer compiles and runs."""
-    tests = problem.tests
-    if tests is None or len(tests) > _MAX_CHARS:
-        return False
-    return _may_test_types(problem, tests) and _prints_without_failing(problem, tests)
-
-
-def _may_test_types(problem: Problem, tests: str) -> bool:
-    """Whether the compiler may be the real test, as for templates or lifetimes. Such tests compare nothing."""
-    return problem.language not in _WITHOUT_TYPE_CHECK and not _COMPARES.search(Code(tests, problem.language).masked)
-
-
-def _prints_without_failing(problem: Problem, tests: str) -> bool:
     given = problem.prompt if problem.prompt_starts_program else ""
     return _PRINTS.search(tests) is not None and not _may_fail(Code(f"{given}\n{tests}", problem.language))
 
