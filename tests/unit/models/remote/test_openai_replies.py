@@ -101,6 +101,8 @@ SAME, OTHER, OTHER_IF_ANY_NAME = (False, False), (True, True), (False, True)
         ("qwen2.5-coder:1.5b", "Qwen2.5-Coder-1.5B-Instruct-Q8_0.gguf", SAME),
         ("qwen2-5-coder-1-5b", "Qwen2.5-Coder-1.5B", SAME),
         ("tuned", "ggml-model-f16.gguf", SAME),
+        ("default", "SmolLM2-135M-Instruct.Q4_1.gguf", SAME),
+        ("local-model", "koboldcpp/Qwen2.5-Coder-7B-Q4_K_M", SAME),
         ("gpt-35-turbo", "gpt-3.5-turbo-0125", OTHER_IF_ANY_NAME),
         ("claude-sonnet-4-0", "claude-sonnet-4-20250514", OTHER_IF_ANY_NAME),
         ("deepseek-chat", "deepseek-v4-flash", OTHER_IF_ANY_NAME),

@@ -18,7 +18,7 @@ _VERSION = re.compile(rf"(?<![a-z])(?:{_FAMILIES}|{_VARIANTS})-?v?(\d(?:[.p-]?\d
 _SIZE = re.compile(r"(?<![a-z\d.])(?:(\d+)\.)?(\d+b|\d\d+m)\b")  # 7b, 1.5b, 135m
 _DATE = re.compile(r"(?<!\d)(?:20\d\d-?\d\d-?\d\d|\d{4})(?![\d])")  # 2024-08-06, 20240806, 0613
 _WORD = re.compile(r"[a-z]+|\d+")
-_GENERIC_WORDS = frozenset({"latest", "gguf", "ggml", "model", "hf"})
+_GENERIC_WORDS = frozenset({"latest", "gguf", "ggml", "model", "hf", "default", "local"})
 _UNNAMED_FILE = re.compile(r"(ggml-)?model([-.](b?f\d\d|i?q\d[-\w]*))?(\.gguf)?|sha256-\w+")  # ggml-model-q4_0.gguf
 
 
