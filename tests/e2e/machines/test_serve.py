@@ -344,7 +344,9 @@ def test_the_open_requests_share_a_limit(monkeypatch: pytest.MonkeyPatch) -> Non
         ({"Origin": "https://example.invalid"}, None, 403),
         ({"Origin": "null"}, None, 403),
         ({"Host": "localhost.example.invalid:8080"}, None, 403),
+        ({"Host": "0.0.0.0:8080", "Origin": "https://example.invalid"}, None, 403),
         ({"Host": "localhost:9"}, None, 422),
+        ({"Host": "0.0.0.0:8080"}, None, 422),
         ({"Host": "proxy.example.invalid", "Authorization": f"Bearer {TOKEN}"}, TOKEN, 422),
     ],
 )

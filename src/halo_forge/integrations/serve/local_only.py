@@ -37,4 +37,5 @@ def _is_local(headers: Headers) -> bool:
         hosts = [urlsplit(f"//{host}").hostname or "" for host in headers.getlist("host")]
     except ValueError:
         return False
-    return "origin" not in headers and all(map(is_loopback, hosts))
+    # Linux connects 0.0.0.0 to loopback, and trainers' examples use that address. It is no page's name.
+    return "origin" not in headers and all(is_loopback(host) or host == "0.0.0.0" for host in hosts)
