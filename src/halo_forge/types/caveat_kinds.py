@@ -83,6 +83,7 @@ CAVEAT_KINDS = {
     "identical_samples": _WARNING,
     # Limits.
     "prompt_cut": _FAULT,
+    "low_prompt_count": _WARNING,
     "prompt_too_long": _WARNING,
     "context_full": _WARNING,
     "output_cap": _WARNING,

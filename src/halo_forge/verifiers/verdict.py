@@ -92,8 +92,9 @@ def why_unanswered(problem: Problem, sample: Sample) -> tuple[str, ErrorCause | 
         return f"{what}; relax the filter or use another provider, and repeat the run", ErrorCause.FILTERED
 
     # A server that had not reported its context length may reject or truncate the prompt.
-    is_cut = Anomaly.PROMPT_CUT in (sample.anomalies or ())
-    did_not_fit = is_cut or sample.finish_reason is FinishReason.CONTEXT
+    anomalies = sample.anomalies or ()
+    is_cut = Anomaly.PROMPT_CUT in anomalies
+    did_not_fit = is_cut or Anomaly.LOW_PROMPT_COUNT in anomalies or sample.finish_reason is FinishReason.CONTEXT
     if problem.is_long_context and did_not_fit and not problem.history:  # a later try fails, as on any problem
         return f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context", None
     if is_cut:

@@ -88,12 +88,13 @@ def test_stored_answers_of_another_model_are_not_valid_until_the_user_names_it()
         assert run(model=server.url, samples=1, model_name="llama")[0].is_done
 
 
-def test_a_stored_answer_to_a_cut_prompt_is_drawn_again() -> None:
+def test_an_answer_whose_prompt_an_earlier_release_called_cut_is_kept() -> None:
     run()
     store_as_old_judge(anomalies=["prompt_cut"])
     result, _ = run()
     assert (result.is_done, result.samples.total) == (True, 4)
-    assert not any(line.get("anomalies") for line in read_lines("r.samples.jsonl"))
+    assert [line["anomalies"] for line in read_lines("r.samples.jsonl")] == [["low_prompt_count"]] * 4
+    assert "low_prompt_count" in [caveat.kind for caveat in result.caveats]
 
 
 def test_a_scored_file_is_judged_again() -> None:

@@ -3,7 +3,8 @@
 Servers can get all three wrong without reporting an error. Whether the answer is correct is not checked here.
 
 A prompt counts as cut if the server reports too few tokens for its words. Some servers leave cached tokens out of that
-count, so the first such prompt is sent again with a new start, which no cache has.
+count, so the first such prompt is sent again with a new start, which no cache has. An unknown server may only estimate
+its count, so there a low one is only a warning.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.remote.apis.reply import Choice
 from halo_forge.models.remote.discovery.model_names import is_other_model, is_same_name, short_name
 from halo_forge.models.remote.failures import FatalRefusal
-from halo_forge.models.remote.server_kinds import LLAMACPP, ServedModel
+from halo_forge.models.remote.server_kinds import LLAMACPP, OTHER, ServedModel
 from halo_forge.types import Anomaly, FinishReason, thinking
 
 _log = logging.getLogger(__name__)
@@ -80,8 +81,9 @@ class AnswerChecks:
         """How an answer differs from the request. Raises `ModelError` if the server ignores the thinking switch."""
         if choice.finish in (FinishReason.CONTEXT, FinishReason.ERROR):
             return ()
+        cut = Anomaly.LOW_PROMPT_COUNT if self._model.kind is OTHER else Anomaly.PROMPT_CUT
         results = {
-            Anomaly.PROMPT_CUT: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
+            cut: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
             Anomaly.CONTEXT_FULL: self._is_context_full(choice, max_tokens),
             Anomaly.OUTPUT_CAP: self._is_capped(choice, max_tokens) and not self._is_context_full(choice, max_tokens),
             Anomaly.THOUGHT_ANYWAY: self._thought_anyway(choice),
@@ -108,7 +110,8 @@ class AnswerChecks:
         if self.context is not None and not self._model.kind.is_generic:  # a service may list less than it takes
             is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK_TOKENS
         if is_cut:
-            self._warn_once("the server at %s cuts prompts to fit its context; give it a longer one", self._base)
+            cuts = "may cut" if self._model.kind is OTHER else "cuts"
+            self._warn_once("the server at %s %s prompts to fit its context; give it a longer one", self._base, cuts)
         return is_cut
 
     def _is_context_full(self, choice: Choice, max_tokens: int) -> bool:

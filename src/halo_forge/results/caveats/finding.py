@@ -57,6 +57,7 @@ CHECKS: Checks = (
     missing_work.NeedsOneProcess,
     limits.PromptTooLong,
     limits.PromptCut,
+    limits.LowPromptCount,
     limits.ContextFull,
     limits.OutputCap,
     model.ThoughtAnyway,
@@ -122,6 +123,7 @@ _ONLY_OF_LATER_TRIES: Checks = (
 _ALSO_OF_LATER_TRIES: Checks = (
     model.OtherModel,
     model.SeveralModels,
+    limits.LowPromptCount,
     model.ThoughtAnyway,
     model.Filtered,
     model.Refused,

@@ -40,6 +40,16 @@ class PromptCut(AnomalyCheck):
             yield affected.caveat("prompt_cut", what, _LONGER_CONTEXT_ADVICE)
 
 
+class LowPromptCount(AnomalyCheck):
+    anomaly = Anomaly.LOW_PROMPT_COUNT
+
+    def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
+        if (affected := self.affected).samples:
+            problems = f"{run.problem_share(affected.problems)} ({listed_ids(sorted(affected.problems))})"
+            what = f"the server's count of tokens suggests that it cut the prompt for {problems}"
+            yield affected.caveat("low_prompt_count", what, say("if it did, ", _LONGER_CONTEXT_ADVICE))
+
+
 class ContextFull(AnomalyCheck):
     anomaly = Anomaly.CONTEXT_FULL
 

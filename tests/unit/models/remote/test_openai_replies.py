@@ -143,9 +143,17 @@ def test_a_name_that_the_server_does_not_list(card: Body, replies: str, is_other
 
 @pytest.mark.parametrize(("prompt_tokens", "is_cut"), [(2048, True), (5010, False), (30, False)])
 def test_too_few_tokens_for_a_prompt_mean_that_it_was_cut(prompt_tokens: int, is_cut: bool) -> None:
-    with serving(lambda *_: says({"content": "x"}, usage={"prompt_tokens": prompt_tokens})) as server:
+    reply = says({"content": "x"}, usage={"prompt_tokens": prompt_tokens})
+    with serving(lambda *_: reply, owned_by="koboldcpp") as server:
         (sample,) = ask(server, [replace(PROBLEM, prompt="word " * 5000)])
     assert sample.anomalies == ((Anomaly.PROMPT_CUT,) if is_cut else None)
+
+
+def test_a_low_count_of_an_unknown_server_loses_no_sample() -> None:
+    prompt = "1 " * 600
+    with serving(lambda *_: says({"content": "x"}, usage={"prompt_tokens": len(prompt) // 4})) as server:
+        (sample,) = ask(server, [replace(PROBLEM, prompt=prompt)])
+    assert (sample.anomalies, sample.is_lost) == ((Anomaly.LOW_PROMPT_COUNT,), False)
 
 
 def test_a_server_that_does_not_count_cached_tokens_has_cut_nothing() -> None:

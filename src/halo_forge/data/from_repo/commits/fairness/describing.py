@@ -92,7 +92,8 @@ class Describer:
         """The task in the model's reply. A text that quotes the change gets a second try."""
         for _ in range(2):
             reply = self._ask(name, messages)
-            if reply.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (reply.anomalies or ()):
+            may_be_cut = not {Anomaly.PROMPT_CUT, Anomaly.LOW_PROMPT_COUNT}.isdisjoint(reply.anomalies or ())
+            if reply.finish_reason is FinishReason.CONTEXT or may_be_cut:
                 return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail="the prompt does not fit into its context")
             answers = _ANSWER.findall(reply.text)
             kind, text = answers[-1] if answers else ("", "")
