@@ -130,6 +130,7 @@ def test_no_answer_of_another_model_is_counted(swapped_at: int) -> None:
         return Act(answer(body, message={"content": text}) | {"model": name})
 
     with serving(act, models=("coder-7b",)) as server:
-        assert "answers with coder-32b" in refusal(run, model=server.url, concurrency=1)
-        result, _ = run(model=server.url, concurrency=1)
+        model = f"{server.url}#coder-7b"
+        assert "answers with coder-32b" in refusal(run, model=model, concurrency=1)
+        result, _ = run(model=model, concurrency=1)
     assert (result.pass_at_k[1], result.samples.total) == (0, 4)

@@ -73,6 +73,7 @@ CAVEAT_KINDS = {
     "adapter_unused": CaveatKind(Severity.WARNING, Merge.KEEP, is_about_model=True),
     "weights_changed": CaveatKind(Severity.WARNING, Merge.KEEP, is_about_model=True),
     "other_model": _FAULT,
+    "other_name": _WARNING,
     "several_models": _WARNING,
     "refused": _WARNING,
     "redrawn": _WARNING,

@@ -28,7 +28,7 @@ from support.runs.running import (
     write_lines,
     write_problems,
 )
-from support.servers.serving import serving
+from support.servers.serving import Act, answer, serving
 
 pytestmark = pytest.mark.usefixtures("folder")
 
@@ -86,6 +86,13 @@ def test_stored_answers_of_another_model_are_not_valid_until_the_user_names_it()
         store_as_old_judge(model="llama", anomalies=["other_model"])
         assert not run(model=server.url, samples=1)[0].is_done
         assert run(model=server.url, samples=1, model_name="llama")[0].is_done
+
+
+def test_the_only_model_of_a_server_may_be_listed_under_an_alias() -> None:
+    with serving(lambda _, body: Act(answer(body) | {"model": "qwen3-8b"}), models=("gpt-3.5-turbo",)) as server:
+        result, _ = run(model=server.url, samples=1)
+    assert result.is_done
+    assert "other_name" in [caveat.kind for caveat in result.caveats]
 
 
 def test_an_answer_whose_prompt_an_earlier_release_called_cut_is_kept() -> None:

@@ -101,6 +101,7 @@ class OpenAIEngine:
 
         async def find(client: ServerClient) -> tuple[ServedModel, PromptChoice]:
             served = await servers.find_served_model(client, address, style, dry_run=dry_run)
+            served = replace(served, is_named_by_user=address.model is not None)
             served, choice = await find_prompts(client, served, settings)
             if settings.reasoning_effort is not None and choice.style is PromptStyle.CHAT:
                 served = await with_tested_effort(client, served, settings.reasoning_effort, dry_run=dry_run)

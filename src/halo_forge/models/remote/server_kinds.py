@@ -155,6 +155,7 @@ class ServedModel:
     output_cap: int | None = None  # the highest token limit that it takes, if it reports that
     aliases: frozenset[str] = frozenset()  # other names that the server lists for the same weights
     answers_any_name: bool = False  # whether the server ignores the requested name and uses its loaded model
+    is_named_by_user: bool = True  # otherwise `name` is from the server's list
     asked_as: str | None = None  # see `ServerKind.started_model`
     answered_as: str | None = None  # the model that answers, if the server does not list `name`
     has_ollama_api: bool = False  # false behind a proxy that passes on only ``/v1``

@@ -46,6 +46,7 @@ CHECKS: Checks = (
     missing_work.MixedRevisions,
     model.Refused,
     model.OtherModel,
+    model.OtherName,
     model.SeveralModels,
     tests.NoTests,
     tests.IdleTests,

@@ -86,6 +86,21 @@ class OtherModel(GroupedCheck[str]):
             yield affected.caveat("other_model", what, advice)
 
 
+class OtherName(GroupedCheck[str]):
+    def note(self, judged: Judged) -> None:
+        if judged.sample.model is not None and judged.has(Anomaly.OTHER_NAME):
+            self.groups[judged.sample.model].add(judged.sample)
+
+    def caveats(self, run: JudgedRun) -> Iterator[Caveat]:
+        named = run.result.model or ""
+        others = [(name, affected) for name, affected in by_frequency(self.groups) if not is_same_name(name, named)]
+        for name, affected in others[:MAX_LISTED]:
+            what = f"the server's replies name {name} for {run.share(affected)}, but the result is named {named}"
+            advice = say("make sure that both names are one model")
+            advice += offer(", and give this name as [[--model-name]]")
+            yield affected.caveat("other_name", what, advice)
+
+
 class SeveralModels(GroupedCheck[str]):
     """Groups the samples by the model that a server's replies name."""
 

@@ -102,5 +102,5 @@ def test_the_stream_of_another_model_is_not_read_to_its_end() -> None:
     first = {"model": "qwen3-32b", "choices": [{"delta": {"content": "a"}}]}
     with serving(lambda *_: stream(first, "data: no JSON"), models=("qwen3-8b",)) as server:
         with pytest.raises(ModelError, match="answers with qwen3-32b, not with qwen3-8b"):
-            ask(server)
+            ask(server, name="qwen3-8b")
         assert len(server.asked) == 1
