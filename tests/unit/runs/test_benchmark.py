@@ -12,6 +12,7 @@ import pytest
 
 from halo_forge.errors import Cancelled, EngineError, JudgeError, StoreError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
+from halo_forge.runs.session.counts import Counts
 from halo_forge.runs.session.pipeline import Pipeline, generate_missing, missing_requests
 from halo_forge.store import GeneratedSample, RunStore, Times
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
@@ -59,6 +60,9 @@ class Silent:
 
     def judged(self, sample: Sample, verdict: Verdict) -> None:
         self.judgements += 1
+
+    def withdrawn(self, verdict: Verdict) -> None:
+        self.judgements -= 1
 
 
 def texts(*answers: str) -> ComputedScript:
@@ -116,6 +120,20 @@ def test_what_was_generated_is_judged_when_the_engine_fails(store: RunStore) -> 
         run(store, ComputedScript(script, SamplingSettings()), verifier, 2, threading.Event())
     assert sorted(verifier.seen) == [(f"p{n}", i) for n in range(3) for i in range(2)]
     assert len(store.judged_keys) == 6
+
+
+def test_the_progress_after_a_stop_counts_only_stored_verdicts(store: RunStore) -> None:
+    cancel, counts = threading.Event(), Counts(total=3)
+
+    def backlog() -> Iterator[GeneratedSample]:
+        yield GeneratedSample(Sample("p0", 0, "right"), TIMES)
+        yield GeneratedSample(Sample("p1", 0, "wrong"), TIMES)
+        cancel.set()
+
+    with pytest.raises(Cancelled):
+        Pipeline(Judge(), BY_ID, store, counts, 1, cancel).run(backlog())
+    assert counts.progress().judged == len(store.judged_keys) == 1
+    assert counts.interim_results().outcomes == ((Outcome.ACCEPTED, 1),)
 
 
 def test_a_failure_of_the_engine_does_not_hide_a_stop(store: RunStore) -> None:

@@ -44,6 +44,7 @@ class _StoredFailure(NamedTuple):
     stored_at: float
     offset: int
     key: SampleKey
+    verdict: Verdict
 
 
 class Observer(Protocol):
@@ -54,6 +55,9 @@ class Observer(Protocol):
 
     def judged(self, sample: Sample, verdict: Verdict) -> None:
         """A verdict was reached and stored."""
+
+    def withdrawn(self, verdict: Verdict) -> None:
+        """A stop has removed a verdict of this session from the store."""
 
 
 @dataclass(slots=True)
@@ -115,6 +119,8 @@ class Pipeline:
 
         if self.cancel.is_set() and self._latest_failures:
             self.store.withdraw_verdicts({failure.offset: failure.key for failure in self._latest_failures})
+            for failure in self._latest_failures:
+                self.observer.withdrawn(failure.verdict)
         if self._error is None and self.cancel.is_set():  # Ctrl-C may also be why the engine failed
             raise Cancelled("stopped")
         if (error := self._error or self._engine_error) is not None:
@@ -204,7 +210,7 @@ class Pipeline:
             times = replace(generated.times, judging_started_at=started, judged_at=time.time())
             offset = self.store.add_judged(sample, verdict, times)
         if verdict.score == 0 and verdict.outcome is not Outcome.NO_CODE:
-            self._latest_failures.append(_StoredFailure(time.monotonic(), offset, sample.key))
+            self._latest_failures.append(_StoredFailure(time.monotonic(), offset, sample.key, verdict))
         self.observer.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:

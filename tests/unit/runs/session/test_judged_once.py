@@ -49,6 +49,8 @@ class Deaf:
 
     def judged(self, sample: Sample, verdict: Verdict) -> None: ...
 
+    def withdrawn(self, verdict: Verdict) -> None: ...
+
 
 def run(output: Path, judge: Judge, *samples: Sample, workers: int = 1) -> list[JudgedSample]:
     """All judged samples of the run, in their order."""
