@@ -103,7 +103,14 @@ def _shows_memory_needed(result: Result) -> bool:
     return _ran_locally(result) and reserving_engine(result.run_record.model) is None
 
 
+def _are_timed_elsewhere(results: Sequence[Result]) -> bool:
+    """Borrowed samples were generated under another load, and perhaps with another concurrency."""
+    return any(result.run_record.has_borrowed_samples for result in results)
+
+
 def _speed(results: Sequence[Result]) -> float | None:
+    if _are_timed_elsewhere(results):
+        return None
     if len(results) == 1:
         return results[0].tokens.per_second
     return _ratio((r.tokens.completion for r in results), map(_generation_s, results))
@@ -116,6 +123,8 @@ def _local_speed(results: Sequence[Result]) -> float | None:
 
 def _answer_time(results: Sequence[Result]) -> float | None:
     """The median time of an answer. As in the score, every benchmark counts the same."""
+    if _are_timed_elsewhere(results):
+        return None
     return _ratio((result.timing.median_answer_time for result in results), [len(results)])
 
 

@@ -23,7 +23,7 @@ from halo_forge.comparison.cut_answers import cut_counts
 from halo_forge.comparison.limited_episodes import limited_counts, longest_conversation
 from halo_forge.comparison.lost_samples import lost_counts
 from halo_forge.errors import OtherWeights, StoreError, UserError, WriteFailed, quote, quote_path
-from halo_forge.experiments.stage_spec import StageSpec
+from halo_forge.experiments.stage_spec import RoundSpec, StageSpec
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems import ProblemSet
 from halo_forge.results.caveats.finding import caveats_of, is_about_later_tries
@@ -105,6 +105,8 @@ class SampledModel:
         if any(file.exists() for file in (*own.all(), own.tries)):
             return None
 
+        is_ranked = self.kind is RoundSpec
+        settings = settings | {"is_copy": True} if is_ranked else settings
         for earlier in self.earlier:
             original = quote_path(str(earlier.result))
             try:
@@ -125,7 +127,8 @@ class SampledModel:
                 why = "is of another server, has other weights or settings, or is damaged"
                 self.listener(Note(f"note: {original} {why}, and is not used"))
             else:
-                self.listener(Note(f"note: the samples of {original} are used"))
+                remark = "; their speed is not ranked" if is_ranked else ""
+                self.listener(Note(f"note: the samples of {original} are used{remark}"))
                 return result
         return None
 

@@ -21,9 +21,17 @@ class StageSpec(RunSpec, frozen=True):
 
 
 class RoundSpec(RunSpec, frozen=True):
-    """A run of a suite, for one round of its time or money: it generates only the first `answers` of its order."""
+    """A run of a suite, for one round of its time or money: it generates only the first `answers` of its order.
+
+    `is_copy` says that its files have just been copied from a run outside the suite.
+    """
 
     answers: int | None = None
+    is_copy: bool = False
+
+    @property
+    def borrows_samples(self) -> bool:
+        return self.is_copy
 
     @property
     def first_answers(self) -> int | None:

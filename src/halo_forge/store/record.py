@@ -311,6 +311,7 @@ class RunRecord(Section):
         options: the arguments that repeat the run.
         date: when the latest sample was generated, in UTC.
         note: the text of ``--note``.
+        has_borrowed_samples: whether a suite has copied samples from another run.
     """
 
     # Where the samples come from.
@@ -350,6 +351,7 @@ class RunRecord(Section):
     options: tuple[str, ...] | None = None
     date: str | None = None
     note: str | None = None
+    has_borrowed_samples: bool = False
     part_of: str | None = None  # the result from which ``benchmark decide`` drew the counts
     looks: LooksRecord = field(default_factory=LooksRecord)
     official_report: str | None = None  # see `halo_forge.results.swe_bench`

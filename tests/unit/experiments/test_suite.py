@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from halo_forge.comparison.resources import TIMES
 from halo_forge.errors import Cancelled, HaloForgeError, SuiteFailed
 from halo_forge.experiments.check import CheckRequest, _file_states, check, check_in_child
 from halo_forge.experiments.suite import SuiteResult, plan_suite, run_suite
@@ -292,6 +293,15 @@ def test_a_cell_that_cannot_get_the_judge_of_the_others_fails() -> None:
     assert list(found.failures) == [("old", "p")]
     assert found.failures["old", "p"].startswith("its verdicts come from revision 1 of the judge")
     assert not found.table.ranking
+
+
+def test_the_speed_of_borrowed_samples_is_not_ranked() -> None:
+    run(output="results/m-p.json", samples=1)
+    for samples in (1, 2):  # the mark outlasts the command that has copied the run
+        results = measured(suite(M, BAD, samples=samples))[0].results
+        assert [result.run_record.has_borrowed_samples for result in results.values()] == [True, False]
+    assert results["m", "p"].tokens.per_second is not None
+    assert [resource.of([results["m", "p"]]) for resource in TIMES] == [None, None]
 
 
 def test_a_cell_with_answers_of_another_model_fails_each_time() -> None:

@@ -47,6 +47,7 @@ def with_provenance(run: RunRecord, spec: RunSpec, files: RunFiles) -> RunRecord
     stored = _stored_run(files)
     note = stored.note if spec.note is None else spec.note or None
     options = _options(run, spec) if spec.policy.asks_model else _updated_options(run, spec, stored)
+    run = replace(run, has_borrowed_samples=spec.borrows_samples or stored.has_borrowed_samples)
     return replace(run, date=stored.date, note=note, options=None if options is None else tuple(options))
 
 
@@ -55,7 +56,8 @@ def merged_provenance(run: RunRecord, shards: Sequence[RunRecord]) -> RunRecord:
     options = run.options and tuple(without_options(run.options, ["shard"]))
     note = "; ".join(dict.fromkeys(shard.note for shard in shards if shard.note)) or None
     date = max((shard.date for shard in shards if shard.date), default=None)
-    return replace(run, date=date, note=note, options=options)
+    has_borrowed = any(shard.has_borrowed_samples for shard in shards)
+    return replace(run, date=date, note=note, options=options, has_borrowed_samples=has_borrowed)
 
 
 def _stored_run(files: RunFiles) -> RunRecord:
