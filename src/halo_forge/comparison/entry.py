@@ -15,7 +15,7 @@ from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.checks import common_problems, obstacles, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.gathering import gather
-from halo_forge.comparison.grid import as_grid
+from halo_forge.comparison.grid import as_grid, benchmark_in_suite, named_as_in_suite, suite_cells
 from halo_forge.comparison.odd_runs import not_named, without_odd_runs
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
@@ -216,12 +216,15 @@ def side_by_side(
 ) -> Comparison:
     """Compare loaded results that are all on the same benchmark."""
     results = with_unique_names([first_try(result) for result in results])
+    in_suite = suite_cells(results)
+    results = named_as_in_suite(results, in_suite)
     results, ks = _results_and_ks(results, tries, ks, metrics)
     base = results[0].name if baseline is None else _find_baseline(baseline, [(one.name, one) for one in results])
     reasons_against = obstacles(results)
     _raise_unless_forced(reasons_against, [results], force=force)
     _check_ks(results, ks)
     comparison = build_comparison(results, base, ks, metrics, reasons_against, all_pairs=all_pairs, any_judge=any_judge)
+    comparison = replace(comparison, name_in_suite=benchmark_in_suite(results, in_suite))
     return comparison if rule is None else with_gate(comparison, rule)
 
 

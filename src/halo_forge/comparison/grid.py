@@ -14,7 +14,7 @@ from halo_forge._util.readers.files import stem
 from halo_forge.errors import quote_path
 from halo_forge.results.reading.find import result_of_run
 from halo_forge.results.schema import Result
-from halo_forge.store.suite import STATE_FILE
+from halo_forge.store.suite import STATE_FILE, CellState, read_suite_in
 
 # A file in a suite's folder with a line for each complete cell. Without it, each run is resumed, and loads its model.
 COMPLETE_CELLS_FILE = ".complete"
@@ -30,12 +30,47 @@ def as_grid(results: Sequence[Result]) -> Cells | None:
     groups = by_benchmark([run.model_copy(update={"path": path}) for path, run in runs.items()])
     if len(groups) < 2:
         return None
+    in_suite = suite_cells(results)
     model_of = _model_names(results, runs, groups)
-    benchmarks = zip(_benchmark_names(groups, set(model_of.values())), groups, strict=True)
+    as_in_suite = model_of | {path: cell.model for path, cell in in_suite.items()}
+    if _tells_apart(as_in_suite, groups):
+        model_of = as_in_suite
+
+    names = _benchmark_names(groups, set(model_of.values()))
+    given = [benchmark_in_suite(group, in_suite) or name for name, group in zip(names, groups, strict=True)]
+    benchmarks = zip(given if len(set(given)) == len(given) else names, groups, strict=True)
     benchmark_of = {result.path: name for name, group in benchmarks for result in group}
     if len(set(model_of.values())) == len(groups) == len(results):
         return None
     return {(model_of[result.path], benchmark_of[result.path]): result for result in results}
+
+
+def suite_cells(results: Sequence[Result]) -> dict[str, CellState]:
+    """The names that a suite has given its results, by path; empty unless all results are in that suite's folder."""
+    folder, *others = {suite_folder_at(result.path) for result in results} or {None}
+    if folder is None or others or (suite := read_suite_in(folder)) is None:
+        return {}
+    cells = {result.path: suite.cell_at(result.path) for result in results}
+    return {path: cell for path, cell in cells.items() if cell and (cell.model + cell.benchmark).isprintable()}
+
+
+def benchmark_in_suite(results: Sequence[Result], cells: Mapping[str, CellState]) -> str | None:
+    """The suite's name for the benchmark of these results, if it has exactly one."""
+    names = {cells[result.path].benchmark for result in results if result.path in cells}
+    return names.pop() if len(names) == 1 else None
+
+
+def named_as_in_suite(results: Sequence[Result], cells: Mapping[str, CellState]) -> list[Result]:
+    """The named results of one benchmark, with the names of the suite's rows if those tell them apart."""
+    names = {result.path: cells[result.path].model if result.path in cells else result.name for result in results}
+    if not _tells_apart(names, [results]):
+        return list(results)
+    return [result.model_copy(update={"name": names[result.path]}) for result in results]
+
+
+def _tells_apart(names: Mapping[str, str], groups: Sequence[Sequence[Result]]) -> bool:
+    """Whether the results of each benchmark have distinct `names`, which are keyed by path."""
+    return all(len({names[result.path] for result in group}) == len(group) for group in groups)
 
 
 def by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
@@ -154,9 +189,6 @@ def _model_names(
     the names of the result files or of their folders instead, if that gives fewer rows.
     """
 
-    def tells_results_apart(names: dict[str, str]) -> bool:  # within each benchmark
-        return all(len({names[result.path] for result in group}) == len(group) for group in groups)
-
     def mixes_models(names: dict[str, str]) -> bool:  # only a result of `score` may have another name than its model
         rows = {(names[path], run.model) for path, run in runs.items() if run.run_record.is_generated}
         return len(dict(rows)) < len(rows)
@@ -170,7 +202,8 @@ def _model_names(
     places = [*(names | sampled for names in places), *places]  # a run keeps its model's name, unless that adds rows
     disambiguated = models | {result.path: _file_in_folder(result, results) for result in _further_runs(groups, models)}
     paths = {result.path: quote_path(result.path) for result in results}  # a model may be named like one of these
-    candidates = filterfalse(mixes_models, filter(tells_results_apart, [models, *places, disambiguated, of_runs]))
+    distinct = (names for names in (models, *places, disambiguated, of_runs) if _tells_apart(names, groups))
+    candidates = filterfalse(mixes_models, distinct)
     return min(candidates, key=lambda names: len({*names.values()}), default=paths)
 
 

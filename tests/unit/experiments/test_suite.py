@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from halo_forge.comparison import Comparison, Leaderboard, compare
 from halo_forge.comparison.resources import TIMES
 from halo_forge.errors import Cancelled, HaloForgeError, SuiteFailed
 from halo_forge.experiments.check import CheckRequest, _file_states, check, check_in_child
@@ -293,6 +294,18 @@ def test_a_cell_that_cannot_get_the_judge_of_the_others_fails() -> None:
     assert list(found.failures) == [("old", "p")]
     assert found.failures["old", "p"].startswith("its verdicts come from revision 1 of the judge")
     assert not found.table.ranking
+
+
+def test_a_folder_has_the_names_of_its_suites_table() -> None:
+    write_problems("a", "q.jsonl")
+    benchmarks = [{"name": "easy set", "prompts": "p.jsonl"}, "q.jsonl"]
+    table = measured(suite(M, benchmarks=benchmarks, temperature=[0.2, 0.8], samples=1))[0].table
+    board, column = compare(["out"]), compare(sorted(map(str, Path("out").glob("easy*/*[28].json"))))
+    assert isinstance(board, Leaderboard)
+    assert isinstance(column, Comparison)
+    assert list(board.benchmarks) == ["easy set", "q"]
+    assert list(board.models) == list(column.models) == list(table.models) == ["m temperature=0.2", "m temperature=0.8"]
+    assert column.benchmark_name == "easy set"
 
 
 def test_the_speed_of_borrowed_samples_is_not_ranked() -> None:

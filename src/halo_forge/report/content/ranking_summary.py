@@ -144,7 +144,7 @@ def scope(compared: Comparison | Leaderboard) -> str:
     if isinstance(compared, Leaderboard):
         sets = [name for name in compared.benchmarks if name not in compared.unranked_benchmarks]
     else:
-        sets = [compared.rows[0].result.run_record.problems.name or ""]
+        sets = [compared.benchmark_name or ""]
     problems = pluralise(count, "problem") if (count := _problem_count(compared)) else ""
     return " · ".join(filter(None, (pluralise(model_count(compared), "model"), ", ".join(sets), problems)))
 

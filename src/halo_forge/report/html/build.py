@@ -126,7 +126,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     has_several_results = len(rows) > 1
     results = {row.result.name: row.result for row in rows}
     names = list(results)
-    problems = rows[0].result.run_record.problems.name
+    problems = comparison.benchmark_name
     title = " and ".join(names[:2]) + (" …" if len(rows) > 2 else "")
     subject = f"{title} on {problems}" if problems is not None else title
     has_verdict = has_several_results and comparison.gate is None  # a gate's sentences replace the verdict
@@ -136,7 +136,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     content = Content(
         title=title,
         headline=_headline(comparison) if has_verdict else _single_headline(comparison) or subject,
-        subline=" · ".join(_subline(rows)),
+        subline=" · ".join(_subline(comparison)),
         summary=_summary(comparison) if has_several_results else (),
         evidence=_evidence(*against_baseline(comparison)[0]) if has_evidence else "",
         gate=gate_lines(comparison),
@@ -226,10 +226,11 @@ def _evidence(pair: Pair, sentence: str) -> str:
     return shorter.replace(f"{format_points(pair.difference)} pts, ", "", 1).replace(f" {verdict(pair)}", "", 1)
 
 
-def _subline(rows: Sequence[Row]) -> Iterator[str]:
+def _subline(comparison: Comparison) -> Iterator[str]:
+    rows = comparison.rows
     if len(rows) > 2:
         yield pluralise(len(rows), "model")
-    if len(rows) > 1 and (name := rows[0].result.run_record.problems.name):
+    if len(rows) > 1 and (name := comparison.benchmark_name):
         yield name
     if len({row.total for row in rows}) == 1 and rows[0].total is not None:
         periods = {format_period(row.result.run_record.problems.dates) for row in rows}
