@@ -32,7 +32,7 @@ def as_grid(results: Sequence[Result]) -> Cells | None:
         return None
     in_suite = suite_cells(results)
     model_of = _model_names(results, runs, groups)
-    as_in_suite = model_of | {path: cell.model for path, cell in in_suite.items()}
+    as_in_suite = model_of | _row_names(in_suite)
     if _tells_apart(as_in_suite, groups):
         model_of = as_in_suite
 
@@ -62,10 +62,15 @@ def benchmark_in_suite(results: Sequence[Result], cells: Mapping[str, CellState]
 
 def named_as_in_suite(results: Sequence[Result], cells: Mapping[str, CellState]) -> list[Result]:
     """The named results of one benchmark, with the names of the suite's rows if those tell them apart."""
-    names = {result.path: cells[result.path].model if result.path in cells else result.name for result in results}
+    names = {result.path: result.name for result in results} | _row_names(cells)
     if not _tells_apart(names, [results]):
         return list(results)
     return [result.model_copy(update={"name": names[result.path]}) for result in results]
+
+
+def _row_names(cells: Mapping[str, CellState]) -> dict[str, str]:
+    """Until its first turn has ended, a cell has its server's address, and its stored result has the better name."""
+    return {path: cell.model for path, cell in cells.items() if "://" not in cell.model}
 
 
 def _tells_apart(names: Mapping[str, str], groups: Sequence[Sequence[Result]]) -> bool:
