@@ -19,6 +19,7 @@ from halo_forge.comparison.grid import COMPLETE_CELLS_FILE
 from halo_forge.errors import ResultFileError
 from halo_forge.models.remote.connecting.address import Address
 from halo_forge.models.remote.discovery.fingerprint import Match, compare_fingerprints
+from halo_forge.models.remote.discovery.model_names import name_in_results
 from halo_forge.results.reading.companion_files import has_its_verdicts
 from halo_forge.results.reading.find import load_results, unfinished_run
 from halo_forge.results.revisions import has_other_revision
@@ -120,8 +121,8 @@ class CellReader:
         finding = compare_fingerprints(stored.fingerprint or {}, now.fingerprint)
         if finding.match is Match.OTHER:
             return finding.observed
-        earlier_name = (stored_source(request.files) or "").partition("#")[2]
-        is_renamed = address.model is None and earlier_name not in ("", without_home(now.name))
+        earlier_name = name_in_results((stored_source(request.files) or "").partition("#")[2])
+        is_renamed = address.model is None and earlier_name not in ("", name_in_results(without_home(now.name)))
         return f"it serves '{now.name}'" if is_renamed and finding.match is not Match.SAME else None
 
     def _shares_its_server(self, request: ModelRequest) -> bool:

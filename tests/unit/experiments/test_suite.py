@@ -296,6 +296,14 @@ def test_a_cell_that_cannot_get_the_judge_of_the_others_fails() -> None:
     assert not found.table.ranking
 
 
+def test_a_model_that_is_listed_without_its_path_is_not_measured_again() -> None:
+    with serving(models=("models/coder.gguf",)) as server:
+        measured(suite(server.url, samples=1))
+        server._models["data"][0]["id"], asked = "coder", len(server.asked)
+        assert not measured(suite(server.url, samples=1))[0].failures
+    assert len(server.asked) == asked
+
+
 def test_a_folder_has_the_names_of_its_suites_table() -> None:
     write_problems("a", "q.jsonl")
     benchmarks = [{"name": "easy set", "prompts": "p.jsonl"}, "q.jsonl"]

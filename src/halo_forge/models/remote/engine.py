@@ -22,7 +22,6 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from itertools import chain
-from pathlib import PurePath
 
 from halo_forge._util.secrets import secrets_in
 from halo_forge.answers.opened_thinking import Opening
@@ -42,6 +41,7 @@ from halo_forge.models.remote.discovery import servers
 from halo_forge.models.remote.discovery.effort import with_tested_effort
 from halo_forge.models.remote.discovery.fingerprint import take_fingerprint
 from halo_forge.models.remote.discovery.listed_prices import Pricing
+from halo_forge.models.remote.discovery.model_names import name_in_results
 from halo_forge.models.remote.discovery.prompts import find_prompts, known_tokens
 from halo_forge.models.remote.failures import FatalRefusal
 from halo_forge.models.remote.requesting import Requester
@@ -139,8 +139,7 @@ class OpenAIEngine:
             self.use_whole_context()
         self._continuation = Continuation(self._requester)
         self.info = ModelInfo(
-            # llama-server names a model by its path
-            name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
+            name=name_in_results(model.name),
             source=f"{address.base}{address.api_path}#{model.name}",
             engine="openai",
             engine_version=f"{connection.LIBRARY}, server: {model.kind.name}",

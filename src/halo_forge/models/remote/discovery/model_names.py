@@ -8,6 +8,7 @@ acceptance of the requested name proves nothing.
 from __future__ import annotations
 
 import re
+from pathlib import PurePath
 
 _FAMILIES = r"gpt|claude|gemini|gemma|grok|qwen|llama|deepseek|[a-z]+tral|phi|smollm|glm|kimi|minimax|granite|starcoder"
 _VARIANTS = r"mini|nano|flash|lite|pro|haiku|sonnet|opus"
@@ -38,6 +39,11 @@ def is_other_model(requested: str, answered: str, *, answers_any_name: bool) -> 
 def is_same_name(first: str, second: str) -> bool:
     """Whether two names differ only in their spelling, owner, directory or extension."""
     return _base_name(short_name(first)) == _base_name(short_name(second))
+
+
+def name_in_results(listed: str) -> str:
+    """The name by which a run knows a server's model. llama-server lists a model by its path."""
+    return PurePath(listed).stem if listed.endswith(".gguf") else listed
 
 
 def short_name(name: str) -> str:
