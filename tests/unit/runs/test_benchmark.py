@@ -61,8 +61,8 @@ class Silent:
     def judged(self, sample: Sample, verdict: Verdict) -> None:
         self.judgements += 1
 
-    def withdrawn(self, verdict: Verdict) -> None:
-        self.judgements -= 1
+    def withdrawn(self, count: int) -> None:
+        self.judgements -= count
 
 
 def texts(*answers: str) -> ComputedScript:
@@ -133,7 +133,7 @@ def test_the_progress_after_a_stop_counts_only_stored_verdicts(store: RunStore) 
     with pytest.raises(Cancelled):
         Pipeline(Judge(), BY_ID, store, counts, 1, cancel).run(backlog())
     assert counts.progress().judged == len(store.judged_keys) == 1
-    assert counts.interim_results().outcomes == ((Outcome.ACCEPTED, 1),)
+    assert counts.interim_results().pass_at_1.value == 0.5
 
 
 def test_a_failure_of_the_engine_does_not_hide_a_stop(store: RunStore) -> None:

@@ -136,21 +136,20 @@ class Counts:
             self.judged_now += 1
             self._count(verdict.problem_id, verdict.outcome, verdict.wall_s)
 
-    def withdrawn(self, verdict: Verdict) -> None:
-        """Stop counting a verdict of this session that is no longer stored."""
+    def withdrawn(self, count: int) -> None:
+        """Stop counting verdicts as judged. They stay in the interim score, which is too high without failures."""
         with self._lock:
-            self.judged_now -= 1
-            self._count(verdict.problem_id, verdict.outcome, verdict.wall_s, change=-1)
+            self.judged_now -= count
 
-    def _count(self, problem_id: str, outcome: Outcome, wall_s: float | None, change: int = 1) -> None:
-        self._outcomes[outcome] += change
+    def _count(self, problem_id: str, outcome: Outcome, wall_s: float | None) -> None:
+        self._outcomes[outcome] += 1
         problem = self._problems[problem_id]
         if outcome is not Outcome.JUDGE_ERROR:
-            problem.n += change
-            problem.passed += change * (outcome is Outcome.ACCEPTED)
+            problem.n += 1
+            problem.passed += outcome is Outcome.ACCEPTED
         if wall_s is not None:
-            problem.timed += change
-            problem.seconds += change * wall_s
+            problem.timed += 1
+            problem.seconds += wall_s
 
     @property
     def tokens_per_second(self) -> float | None:

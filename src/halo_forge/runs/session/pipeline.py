@@ -44,7 +44,6 @@ class _StoredFailure(NamedTuple):
     stored_at: float
     offset: int
     key: SampleKey
-    verdict: Verdict
 
 
 class Observer(Protocol):
@@ -56,8 +55,8 @@ class Observer(Protocol):
     def judged(self, sample: Sample, verdict: Verdict) -> None:
         """A verdict was reached and stored."""
 
-    def withdrawn(self, verdict: Verdict) -> None:
-        """A stop has removed a verdict of this session from the store."""
+    def withdrawn(self, count: int) -> None:
+        """A stop has removed this many verdicts of this session from the store."""
 
 
 @dataclass(slots=True)
@@ -119,8 +118,7 @@ class Pipeline:
 
         if self.cancel.is_set() and self._latest_failures:
             self.store.withdraw_verdicts({failure.offset: failure.key for failure in self._latest_failures})
-            for failure in self._latest_failures:
-                self.observer.withdrawn(failure.verdict)
+            self.observer.withdrawn(len(self._latest_failures))
         if self._error is None and self.cancel.is_set():  # Ctrl-C may also be why the engine failed
             raise Cancelled("stopped")
         if (error := self._error or self._engine_error) is not None:
@@ -210,7 +208,7 @@ class Pipeline:
             times = replace(generated.times, judging_started_at=started, judged_at=time.time())
             offset = self.store.add_judged(sample, verdict, times)
         if verdict.score == 0 and verdict.outcome is not Outcome.NO_CODE:
-            self._latest_failures.append(_StoredFailure(time.monotonic(), offset, sample.key, verdict))
+            self._latest_failures.append(_StoredFailure(time.monotonic(), offset, sample.key))
         self.observer.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:
