@@ -53,7 +53,7 @@ class AnswerChecks:
         self._known_as = known_as
         self._warn_once = cache(_log.warning)
         self._answers_without_thinking = 0
-        self._is_name_certain = model.is_named_by_user
+        self._is_name_certain = True if model.is_named_by_user else None  # the first answer decides
         if model.answered_as is not None and (error := self._other_model_error(model.answered_as)) is not None:
             raise error
 
@@ -74,11 +74,9 @@ class AnswerChecks:
     def require_model(self, name: str) -> None:
         """Stop the run if a reply names another model. The running answers of the right model are still awaited.
 
-        A name that only the server's list gave may be an alias, until a reply has confirmed it.
+        A name that only the server's list gave is taken for an alias if the first answer contradicts it.
         """
-        if (error := self._other_model_error(name)) is None:
-            self._is_name_certain = True
-        elif self._is_name_certain:
+        if self._is_name_certain and (error := self._other_model_error(name)) is not None:
             refusal = FatalRefusal(str(error), error)
             refusal.user_error = error
             raise refusal
@@ -89,8 +87,11 @@ class AnswerChecks:
             return ()
         cut = Anomaly.LOW_PROMPT_COUNT if self._model.kind is OTHER else Anomaly.PROMPT_CUT
         name = self.model_of(choice)
+        has_other_name = name is not None and self._other_model_error(name) is not None
+        if self._is_name_certain is None and choice.text:
+            self._is_name_certain = not has_other_name
         results = {
-            Anomaly.OTHER_NAME: name is not None and self._other_model_error(name) is not None,
+            Anomaly.OTHER_NAME: has_other_name,
             cut: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
             Anomaly.CONTEXT_FULL: self._is_context_full(choice, max_tokens),
             Anomaly.OUTPUT_CAP: self._is_capped(choice, max_tokens) and not self._is_context_full(choice, max_tokens),
