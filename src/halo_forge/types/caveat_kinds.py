@@ -73,6 +73,7 @@ CAVEAT_KINDS = {
     "adapter_unused": CaveatKind(Severity.WARNING, Merge.KEEP, is_about_model=True),
     "weights_changed": CaveatKind(Severity.WARNING, Merge.KEEP, is_about_model=True),
     "other_model": _FAULT,
+    "other_name": _WARNING,
     "several_models": _WARNING,
     "refused": _WARNING,
     "redrawn": _WARNING,
@@ -83,6 +84,7 @@ CAVEAT_KINDS = {
     "identical_samples": _WARNING,
     # Limits.
     "prompt_cut": _FAULT,
+    "low_prompt_count": _WARNING,
     "prompt_too_long": _WARNING,
     "context_full": _WARNING,
     "output_cap": _WARNING,

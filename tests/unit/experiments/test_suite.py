@@ -11,6 +11,8 @@ from typing import Any
 
 import pytest
 
+from halo_forge.comparison import Comparison, Leaderboard, compare
+from halo_forge.comparison.resources import TIMES
 from halo_forge.errors import Cancelled, HaloForgeError, SuiteFailed
 from halo_forge.experiments.check import CheckRequest, _file_states, check, check_in_child
 from halo_forge.experiments.suite import SuiteResult, plan_suite, run_suite
@@ -292,6 +294,35 @@ def test_a_cell_that_cannot_get_the_judge_of_the_others_fails() -> None:
     assert list(found.failures) == [("old", "p")]
     assert found.failures["old", "p"].startswith("its verdicts come from revision 1 of the judge")
     assert not found.table.ranking
+
+
+def test_a_model_that_is_listed_without_its_path_is_not_measured_again() -> None:
+    with serving(models=("models/coder.gguf",)) as server:
+        measured(suite(server.url, samples=1))
+        server._models["data"][0]["id"], asked = "coder", len(server.asked)
+        assert not measured(suite(server.url, samples=1))[0].failures
+    assert len(server.asked) == asked
+
+
+def test_a_folder_has_the_names_of_its_suites_table() -> None:
+    write_problems("a", "q.jsonl")
+    benchmarks = [{"name": "easy set", "prompts": "p.jsonl"}, "q.jsonl"]
+    table = measured(suite(M, benchmarks=benchmarks, temperature=[0.2, 0.8], samples=1))[0].table
+    board, column = compare(["out"]), compare(sorted(map(str, Path("out").glob("easy*/*[28].json"))))
+    assert isinstance(board, Leaderboard)
+    assert isinstance(column, Comparison)
+    assert list(board.benchmarks) == ["easy set", "q"]
+    assert list(board.models) == list(column.models) == list(table.models) == ["m temperature=0.2", "m temperature=0.8"]
+    assert column.benchmark_name == "easy set"
+
+
+def test_the_speed_of_borrowed_samples_is_not_ranked() -> None:
+    run(output="results/m-p.json", samples=1)
+    for samples in (1, 2):  # the mark outlasts the command that has copied the run
+        results = measured(suite(M, BAD, samples=samples))[0].results
+        assert [result.run_record.has_borrowed_samples for result in results.values()] == [True, False]
+    assert results["m", "p"].tokens.per_second is not None
+    assert [resource.of([results["m", "p"]]) for resource in TIMES] == [None, None]
 
 
 def test_a_cell_with_answers_of_another_model_fails_each_time() -> None:

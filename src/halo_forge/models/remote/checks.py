@@ -3,7 +3,8 @@
 Servers can get all three wrong without reporting an error. Whether the answer is correct is not checked here.
 
 A prompt counts as cut if the server reports too few tokens for its words. Some servers leave cached tokens out of that
-count, so the first such prompt is sent again with a new start, which no cache has.
+count, so the first such prompt is sent again with a new start, which no cache has. An unknown server may only estimate
+its count, so there a low one is only a warning.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.remote.apis.reply import Choice
 from halo_forge.models.remote.discovery.model_names import is_other_model, is_same_name, short_name
 from halo_forge.models.remote.failures import FatalRefusal
-from halo_forge.models.remote.server_kinds import LLAMACPP, ServedModel
+from halo_forge.models.remote.server_kinds import LLAMACPP, OTHER, ServedModel
 from halo_forge.types import Anomaly, FinishReason, thinking
 
 _log = logging.getLogger(__name__)
@@ -52,6 +53,7 @@ class AnswerChecks:
         self._known_as = known_as
         self._warn_once = cache(_log.warning)
         self._answers_without_thinking = 0
+        self._is_name_certain = True if model.is_named_by_user else None  # the first answer decides
         if model.answered_as is not None and (error := self._other_model_error(model.answered_as)) is not None:
             raise error
 
@@ -70,8 +72,11 @@ class AnswerChecks:
         return self._model.name if choice.model and choice.model == self._model.asked_as else choice.model
 
     def require_model(self, name: str) -> None:
-        """Stop the run if a reply names another model. The running answers of the right model are still awaited."""
-        if (error := self._other_model_error(name)) is not None:
+        """Stop the run if a reply names another model. The running answers of the right model are still awaited.
+
+        A name that only the server's list gave is taken for an alias if the first answer contradicts it.
+        """
+        if self._is_name_certain and (error := self._other_model_error(name)) is not None:
             refusal = FatalRefusal(str(error), error)
             refusal.user_error = error
             raise refusal
@@ -80,8 +85,14 @@ class AnswerChecks:
         """How an answer differs from the request. Raises `ModelError` if the server ignores the thinking switch."""
         if choice.finish in (FinishReason.CONTEXT, FinishReason.ERROR):
             return ()
+        cut = Anomaly.LOW_PROMPT_COUNT if self._model.kind is OTHER else Anomaly.PROMPT_CUT
+        name = self.model_of(choice)
+        has_other_name = name is not None and self._other_model_error(name) is not None
+        if self._is_name_certain is None and choice.text:
+            self._is_name_certain = not has_other_name
         results = {
-            Anomaly.PROMPT_CUT: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
+            Anomaly.OTHER_NAME: has_other_name,
+            cut: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
             Anomaly.CONTEXT_FULL: self._is_context_full(choice, max_tokens),
             Anomaly.OUTPUT_CAP: self._is_capped(choice, max_tokens) and not self._is_context_full(choice, max_tokens),
             Anomaly.THOUGHT_ANYWAY: self._thought_anyway(choice),
@@ -108,7 +119,8 @@ class AnswerChecks:
         if self.context is not None and not self._model.kind.is_generic:  # a service may list less than it takes
             is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK_TOKENS
         if is_cut:
-            self._warn_once("the server at %s cuts prompts to fit its context; give it a longer one", self._base)
+            cuts = "may cut" if self._model.kind is OTHER else "cuts"
+            self._warn_once("the server at %s %s prompts to fit its context; give it a longer one", self._base, cuts)
         return is_cut
 
     def _is_context_full(self, choice: Choice, max_tokens: int) -> bool:

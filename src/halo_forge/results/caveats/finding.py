@@ -46,6 +46,7 @@ CHECKS: Checks = (
     missing_work.MixedRevisions,
     model.Refused,
     model.OtherModel,
+    model.OtherName,
     model.SeveralModels,
     tests.NoTests,
     tests.IdleTests,
@@ -57,6 +58,7 @@ CHECKS: Checks = (
     missing_work.NeedsOneProcess,
     limits.PromptTooLong,
     limits.PromptCut,
+    limits.LowPromptCount,
     limits.ContextFull,
     limits.OutputCap,
     model.ThoughtAnyway,
@@ -122,6 +124,7 @@ _ONLY_OF_LATER_TRIES: Checks = (
 _ALSO_OF_LATER_TRIES: Checks = (
     model.OtherModel,
     model.SeveralModels,
+    limits.LowPromptCount,
     model.ThoughtAnyway,
     model.Filtered,
     model.Refused,

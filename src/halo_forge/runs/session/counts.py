@@ -136,6 +136,11 @@ class Counts:
             self.judged_now += 1
             self._count(verdict.problem_id, verdict.outcome, verdict.wall_s)
 
+    def withdrawn(self, count: int) -> None:
+        """Stop counting verdicts as judged. They stay in the interim score, which is too high without failures."""
+        with self._lock:
+            self.judged_now -= count
+
     def _count(self, problem_id: str, outcome: Outcome, wall_s: float | None) -> None:
         self._outcomes[outcome] += 1
         problem = self._problems[problem_id]

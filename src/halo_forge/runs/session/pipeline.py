@@ -55,6 +55,9 @@ class Observer(Protocol):
     def judged(self, sample: Sample, verdict: Verdict) -> None:
         """A verdict was reached and stored."""
 
+    def withdrawn(self, count: int) -> None:
+        """A stop has removed this many verdicts of this session from the store."""
+
 
 @dataclass(slots=True)
 class Pipeline:
@@ -115,6 +118,7 @@ class Pipeline:
 
         if self.cancel.is_set() and self._latest_failures:
             self.store.withdraw_verdicts({failure.offset: failure.key for failure in self._latest_failures})
+            self.observer.withdrawn(len(self._latest_failures))
         if self._error is None and self.cancel.is_set():  # Ctrl-C may also be why the engine failed
             raise Cancelled("stopped")
         if (error := self._error or self._engine_error) is not None:
