@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import takewhile
 from typing import Any
 
-from halo_forge.types import Anomaly, JSONObject, Limits, Outcome, Sample, Verdict
+from halo_forge.types import JSONObject, Limits, Outcome, Verdict
 from halo_forge.types.verdict import ErrorCause
 from halo_forge.version import FIRST_PROMPT_REVISION, UNRECORDED_REVISION
 
@@ -60,18 +60,6 @@ def upgraded_verdict(verdict: Verdict, judge_revision: int) -> Verdict:
     if may_lack_output and verdict.outcome is Outcome.WRONG_ANSWER and _NO_OUTPUT_IN_DETAIL.search(verdict.detail):
         return replace(verdict, stdout="")
     return verdict
-
-
-def upgraded_sample(sample: Sample, verdict: Verdict) -> Sample:
-    """A judged sample. Up to 1.8, a prompt was also called cut if the server left cached tokens out of its count.
-
-    Only those releases gave such a sample a verdict. It keeps one, and is not generated again.
-    """
-    anomalies = sample.anomalies or ()
-    if Anomaly.PROMPT_CUT not in anomalies or verdict.outcome is Outcome.JUDGE_ERROR:
-        return sample
-    upgraded = (Anomaly.LOW_PROMPT_COUNT if one is Anomaly.PROMPT_CUT else one for one in anomalies)
-    return replace(sample, anomalies=tuple(upgraded))
 
 
 def settings_in_version(engine_version: str) -> list[str]:

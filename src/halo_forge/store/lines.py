@@ -15,7 +15,7 @@ from typing import Annotated, Any
 import msgspec
 
 from halo_forge.errors import SampleFileError, os_errors
-from halo_forge.legacy.runs import upgraded_sample, upgraded_verdict
+from halo_forge.legacy.runs import upgraded_verdict
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
 from halo_forge.types.episode import Episode
 from halo_forge.types.usage import Latency
@@ -272,7 +272,7 @@ def decode_judged(raw: bytes) -> JudgedSample:
     """The judged sample in a line. Raises `ValueError` if the line is not one."""
     line = decode_as(JudgedLine, raw)
     verdict = upgraded_verdict(_extract(line, Verdict), line.judge_revision)
-    return JudgedSample(upgraded_sample(_extract(line, Sample), verdict), verdict, line.times, line.judge_revision)
+    return JudgedSample(_extract(line, Sample), verdict, line.times, line.judge_revision)
 
 
 def _extract[T](line: GeneratedLine, kind: type[T]) -> T:

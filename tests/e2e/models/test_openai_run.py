@@ -282,7 +282,7 @@ def test_cut_and_filtered_samples_have_no_verdict_and_are_drawn_again(halo: Comm
         return solves(number, body)
 
     halo.write("problems.jsonl", PROBLEMS[0], PROBLEMS[1] | {"system_prompt": "word " * 900}, PROBLEMS[2])
-    with serving(disturbs, owned_by="koboldcpp") as server:
+    with serving(disturbs) as server:
         command = ("benchmark", "run", "--model", server.url, "--prompts", "problems.jsonl", "--greedy", "-o", "x.json")
         assert halo(*command).status == 3
         causes = {line["problem_id"]: line.get("cause") for line in halo.lines("x.samples.jsonl")}

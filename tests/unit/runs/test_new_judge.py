@@ -95,13 +95,12 @@ def test_the_only_model_of_a_server_may_be_listed_under_an_alias() -> None:
     assert "other_name" in [caveat.kind for caveat in result.caveats]
 
 
-def test_an_answer_whose_prompt_an_earlier_release_called_cut_is_kept() -> None:
+def test_a_stored_answer_to_a_cut_prompt_is_drawn_again() -> None:
     run()
     store_as_old_judge(anomalies=["prompt_cut"])
     result, _ = run()
     assert (result.is_done, result.samples.total) == (True, 4)
-    assert [line["anomalies"] for line in read_lines("r.samples.jsonl")] == [["low_prompt_count"]] * 4
-    assert "low_prompt_count" in [caveat.kind for caveat in result.caveats]
+    assert not any(line.get("anomalies") for line in read_lines("r.samples.jsonl"))
 
 
 def test_a_scored_file_is_judged_again() -> None:

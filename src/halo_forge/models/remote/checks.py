@@ -4,7 +4,7 @@ Servers can get all three wrong without reporting an error. Whether the answer i
 
 A prompt counts as cut if the server reports too few tokens for its words. Some servers leave cached tokens out of that
 count, so the first such prompt is sent again with a new start, which no cache has. An unknown server may only estimate
-its count, so there a low one is only a warning.
+its count. If that rises with the prompt's length, a low one is only a warning.
 """
 
 from __future__ import annotations
@@ -47,6 +47,7 @@ class AnswerChecks:
         self.switch_refusal: str | None = None  # the server's message, if it refused the field `thinking`
         self.obeys_thinking = False  # whether the server is known to obey the thinking setting
         self.counts_whole_prompts: bool | None = None  # some servers leave cached tokens out of their count
+        self.may_estimate = False  # whether a count that was too low has risen with more words
         self._model = model
         self._settings = settings
         self._base = base
@@ -85,7 +86,7 @@ class AnswerChecks:
         """How an answer differs from the request. Raises `ModelError` if the server ignores the thinking switch."""
         if choice.finish in (FinishReason.CONTEXT, FinishReason.ERROR):
             return ()
-        cut = Anomaly.LOW_PROMPT_COUNT if self._model.kind is OTHER else Anomaly.PROMPT_CUT
+        cut = Anomaly.LOW_PROMPT_COUNT if self._is_count_unreliable else Anomaly.PROMPT_CUT
         name = self.model_of(choice)
         has_other_name = name is not None and self._other_model_error(name) is not None
         if self._is_name_certain is None and choice.text:
@@ -111,6 +112,11 @@ class AnswerChecks:
             offer(f", or add [[--model-name {shell_join([short_name(name)])}]] if both names are one model"),
         )
 
+    @property
+    def _is_count_unreliable(self) -> bool:
+        """A known server counts exactly. Its count may also rise if it cuts by whole messages."""
+        return self.may_estimate and self._model.kind is OTHER
+
     def _is_prompt_cut(self, choice: Choice, prompt: str) -> bool:
         """Whether the server truncated the prompt: it counted too few tokens, or exceeded its own context length."""
         if (tokens := choice.usage.prompt) is None:
@@ -119,7 +125,7 @@ class AnswerChecks:
         if self.context is not None and not self._model.kind.is_generic:  # a service may list less than it takes
             is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK_TOKENS
         if is_cut:
-            cuts = "may cut" if self._model.kind is OTHER else "cuts"
+            cuts = "may cut" if self._is_count_unreliable else "cuts"
             self._warn_once("the server at %s %s prompts to fit its context; give it a longer one", self._base, cuts)
         return is_cut
 

@@ -63,6 +63,7 @@ _SAMPLES_PER_REQUEST = 4  # only for servers that report the token ids of each s
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
 # A model that never stops must not delay a run of short answers for an hour.
 _MIN_QUESTION_TOKENS, _ANSWERS_PER_QUESTION = 512, 8
+_FILLER_WORDS = 64  # see `Requester._test_low_count`
 _BREAKS_BEFORE_ALONE = 3  # some servers drop an answer as soon as the next request waits. Fewer breaks are often chance
 _REJECTIONS_BEFORE_OTHER_ECHO = 2  # one rejection may be chance
 
@@ -277,23 +278,28 @@ class Requester:
             self._joins_indentation = counts[0] == counts[1] and counts[0] in token_healing.PROBE_TOKENS
 
     async def _test_low_count(self, prompt: Prompt, fmt: RequestFormat, choice: Choice) -> None:
-        """Find out once whether a low count of tokens means a cut prompt, or only that cached tokens are left out.
+        """Find out once whether a low count of tokens means a cut prompt, or is only the server's way to count.
 
-        The prompt is sent again with a new first word, so that no cache has any of it.
+        The prompt is sent again with a new first word, so that no cache has any of it. It also gets more words at its
+        end, which raise an estimate, but not the count of a prompt that is cut to a fixed length.
         """
         if self.checks.counts_whole_prompts is not None:
             return
         if not has_too_few_tokens(choice, text := _read_text(prompt, fmt.style)):
             return
 
-        nonce = secrets.token_hex(4)
-        first = tuple(replace(message, content=f"{nonce} {message.content}") for message in prompt.messages[:1])
-        uncached = replace(prompt, text=f"{nonce} {prompt.text}", messages=first + prompt.messages[1:])
+        nonce, filler = secrets.token_hex(4), " word" * _FILLER_WORDS
+        messages = list(prompt.messages)
+        if messages:
+            messages[0] = replace(messages[0], content=f"{nonce} {messages[0].content}")
+            messages[-1] = replace(messages[-1], content=messages[-1].content + filler)
+        probe = replace(prompt, text=f"{nonce} {prompt.text}{filler}", messages=tuple(messages))
         async with self._count_test_lock:
             if self.checks.counts_whole_prompts is None:
-                again = await self.ask_once(uncached, fmt.min_token_limit)
+                again = await self.ask_once(probe, fmt.min_token_limit)
                 if again is not None and again.usage.prompt is not None:
                     self.checks.counts_whole_prompts = has_too_few_tokens(again, text)
+                    self.checks.may_estimate = again.usage.prompt - (choice.usage.prompt or 0) >= _FILLER_WORDS // 2
 
     async def _send_until_answered(
         self, request: Request, budget: Budget, keeper: Keeper | None

@@ -11,7 +11,8 @@ import pytest
 from halo_forge.answers.protocols import find_protocol
 from halo_forge.errors import ModelError
 from halo_forge.models.remote.discovery.model_names import is_other_model
-from halo_forge.types import Anomaly, FinishReason, PromptStyle, Sample
+from halo_forge.types import Anomaly, FinishReason, Problem, PromptStyle, Sample
+from halo_forge.types.problem import SamplingOverrides
 from support.servers.asking import CODE, PROBLEM, ask
 from support.servers.serving import Act, Body, answer, delta, error, right, serving, stream
 
@@ -145,17 +146,29 @@ def test_a_name_that_the_server_does_not_list(card: Body, replies: str, is_other
 
 @pytest.mark.parametrize(("prompt_tokens", "is_cut"), [(2048, True), (5010, False), (30, False)])
 def test_too_few_tokens_for_a_prompt_mean_that_it_was_cut(prompt_tokens: int, is_cut: bool) -> None:
-    reply = says({"content": "x"}, usage={"prompt_tokens": prompt_tokens})
-    with serving(lambda *_: reply, owned_by="koboldcpp") as server:
+    with serving(lambda *_: says({"content": "x"}, usage={"prompt_tokens": prompt_tokens})) as server:
         (sample,) = ask(server, [replace(PROBLEM, prompt="word " * 5000)])
     assert sample.anomalies == ((Anomaly.PROMPT_CUT,) if is_cut else None)
 
 
-def test_a_low_count_of_an_unknown_server_loses_no_sample() -> None:
-    prompt = "1 " * 600
-    with serving(lambda *_: says({"content": "x"}, usage={"prompt_tokens": len(prompt) // 4})) as server:
-        (sample,) = ask(server, [replace(PROBLEM, prompt=prompt)])
-    assert (sample.anomalies, sample.is_lost) == ((Anomaly.LOW_PROMPT_COUNT,), False)
+@pytest.mark.parametrize(
+    ("owner", "anomaly"), [("somebody", Anomaly.LOW_PROMPT_COUNT), ("koboldcpp", Anomaly.PROMPT_CUT)]
+)
+@pytest.mark.parametrize(
+    "problem",
+    [
+        replace(PROBLEM, prompt="1 " * 600),
+        replace(PROBLEM, prompt="word " * 200, sampling=SamplingOverrides(system_prompt="word " * 900)),
+    ],
+    ids=["numbers", "system-prompt"],
+)
+def test_a_gateways_estimate_of_the_tokens_loses_no_sample(problem: Problem, owner: str, anomaly: Anomaly) -> None:
+    def estimates(_: int, body: Body) -> Act:
+        return says({"content": "x"}, usage={"prompt_tokens": len(body["messages"][-1]["content"]) // 4})
+
+    with serving(estimates, owned_by=owner) as server:
+        (sample,) = ask(server, [problem])
+    assert (sample.anomalies, sample.is_lost) == ((anomaly,), anomaly is Anomaly.PROMPT_CUT)
 
 
 def test_a_server_that_does_not_count_cached_tokens_has_cut_nothing() -> None:
