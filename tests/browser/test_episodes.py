@@ -20,7 +20,7 @@ from support.results.browsing import Watched
 from support.results.reporting import HOSTILE
 from support.results.viewing import viewing
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect
@@ -70,7 +70,6 @@ def names(tab: Any) -> Any:
     return tab.locator("table.episodes tbody th a")
 
 
-@pytest.mark.nightly
 def test_the_table_is_sorted_filtered_and_searched(browser: Any, address: str) -> None:
     page = Watched.opened(browser, address)
     tab = page.tab
@@ -102,7 +101,6 @@ def test_the_filtered_ids_are_saved_for_only(browser: Any, address: str) -> None
     page.check()
 
 
-@pytest.mark.nightly(after=1)
 def test_a_link_opens_the_same_filter_and_episode_and_back_closes_it(browser: Any, address: str) -> None:
     first = Watched.opened(browser, address)
     first.tab.get_by_label("Text").fill("1050")
@@ -177,7 +175,6 @@ def test_repeated_steps_are_folded_and_a_link_unfolds_them(browser: Any, address
     page.check()
 
 
-@pytest.mark.nightly
 @pytest.mark.parametrize("width", [390, 1400])
 def test_the_names_of_columns_stay_in_sight(browser: Any, server: str, width: int) -> None:
     address = f"{server}page?run=weak.json&run=strong.json"

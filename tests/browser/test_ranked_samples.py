@@ -13,7 +13,7 @@ from support.results.browsing import Watched, text_of_pdf
 from support.results.stored_runs import PROMPT, Q4, Q8, compared, page_of, stored_runs, two_weeks
 from support.results.viewing import viewing
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 playwright = pytest.importorskip("playwright.sync_api", reason="no playwright: pip install playwright")
 expect = playwright.expect
@@ -112,7 +112,7 @@ def test_a_reload_keeps_the_page_and_the_theme_and_a_complaint_is_withdrawn(brow
     page.check()
 
 
-@pytest.mark.parametrize("name", ["ranking", pytest.param("twelve", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("name", ["ranking", "twelve"])
 def test_the_focus_stays_in_sight(browser: Any, request: pytest.FixtureRequest, name: str) -> None:
     page = Watched.opened(browser, request.getfixturevalue(name), viewport={"width": 1000, "height": 400})
     tab = page.tab
@@ -171,7 +171,7 @@ def test_an_open_problem_is_printed_once_and_whole(browser: Any, ranking: Path) 
     page.check()
 
 
-@pytest.mark.parametrize("name", ["ranking", pytest.param("twelve", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("name", ["ranking", "twelve"])
 def test_long_names_push_nothing_off_the_sheet(browser: Any, request: pytest.FixtureRequest, name: str) -> None:
     page = Watched.opened(browser, request.getfixturevalue(name), viewport={"width": 700, "height": 1000})  # as A4
     page.tab.emulate_media(media="print")

@@ -28,7 +28,7 @@ from support.runs.storing import judge, sample
 from support.servers.serving import Act, Body, End, answer, delta, error, prompt_of, serving, stream
 from support.system.machine import require_sandbox
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 ORDER = SampleOrder.of(map(str, range(12)), 1, shares_prompts=False).problems
 HALO_FORGE = [sys.executable, "-m", "halo_forge", "benchmark"]
@@ -64,7 +64,6 @@ def suite(url: str, terminal: Path) -> Iterator[subprocess.Popen[bytes]]:
             process.kill()
 
 
-@pytest.mark.nightly
 def test_one_page_follows_a_suite_through_a_failure_a_stop_and_a_resume(
     browser: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -152,7 +152,7 @@ def run(text: str, halo: CommandLine, variables: dict[str, str]) -> Answer:
 
 
 @pytest.mark.nightly
-@pytest.mark.extended(cases=["README", "reference-", "measure-a-model", "gate-in-ci", "your-own-problems"])
+@pytest.mark.extended(cases=["README", "measure-a-model", "gate-in-ci", "reference-rewards", "reference-python"])
 @pytest.mark.parametrize("blocks", list(pages()))
 def test_the_commands_of_a_page_work(blocks: list[Block], halo: CommandLine, request: pytest.FixtureRequest) -> None:
     page = "\n".join(map(shrunk, blocks))

@@ -34,7 +34,6 @@ def llama(file: Path, settings: SamplingSettings, options: LlamaOptions = ONE_TH
     return LlamaCppEngine(file, settings, 50, options=options)
 
 
-@pytest.mark.extended
 def test_llama_cpp_continues_a_greedy_answer(model_path: Path) -> None:
     settings = SamplingSettings(temperature=0, max_tokens=16)
     (cut,) = samples_of(llama(model_path, replace(settings, max_tokens=7)))

@@ -21,7 +21,7 @@ from support.episodes.agents import is_probe, scripted, step_number
 from support.problems.new_kind import Tidying
 from support.servers.serving import Body, serving
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 TESTS = Path(__file__).parents[2]
 COMMAND = (sys.executable, "-m", "support.problems.new_kind")
@@ -64,7 +64,6 @@ def resumed(tmp_path_factory: pytest.TempPathFactory) -> Resumed:
     return Resumed(halo, answer, steps)
 
 
-@pytest.mark.nightly
 def test_an_agent_does_the_tasks_and_resumes_in_the_middle_of_one(resumed: Resumed) -> None:
     assert resumed.answer.status == 0, resumed.answer.err
     assert resumed.steps_after_resuming == [1, 2]

@@ -10,7 +10,7 @@ import pytest
 from e2e.conftest import CommandLine
 from halo_forge.problems import load_problems
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 HUMANEVAL = load_problems("humaneval").problems[:30]
 SCORE = ("benchmark", "score", "samples.jsonl", "-p", "humaneval", "--k", "1,2", "--metrics", "pass^2", "--limit", "30")
@@ -37,7 +37,6 @@ def without_times(result: dict[str, Any]) -> dict[str, Any]:
     return {**result, "timing": None, "hardware": None, "run": result["run"] | {"date": None}}
 
 
-@pytest.mark.nightly
 def test_ten_shards_give_the_result_of_one_run(judged: CommandLine) -> None:
     answer = judged("benchmark", "merge", "results", "-o", "merged.json")
     assert answer.status == 0, answer.err
@@ -50,7 +49,6 @@ def test_ten_shards_give_the_result_of_one_run(judged: CommandLine) -> None:
     assert answer.status == 0, answer.err
 
 
-@pytest.mark.nightly
 def test_a_merged_result_is_that_of_the_whole_command(judged: CommandLine) -> None:
     assert judged("benchmark", "merge", "results", "-o", "resumed.json").status == 0
     samples = (judged.directory / "resumed.samples.jsonl").read_bytes()
@@ -59,7 +57,6 @@ def test_a_merged_result_is_that_of_the_whole_command(judged: CommandLine) -> No
     assert (judged.directory / "resumed.samples.jsonl").read_bytes() == samples
 
 
-@pytest.mark.nightly
 def test_a_second_merge_takes_the_verdicts_of_now(judged: CommandLine) -> None:
     parts = [f"results/samples-humaneval-{number}-of-10.json" for number in range(2, 11)]
     assert judged(*SCORE, "--shard", "1/10", "-o", "first.json").status == 0
@@ -74,7 +71,6 @@ def test_a_second_merge_takes_the_verdicts_of_now(judged: CommandLine) -> None:
     assert (judged.directory / "twice.samples.jsonl.old-1").exists()
 
 
-@pytest.mark.nightly
 def test_only_the_samples_of_the_results_are_merged(halo: CommandLine) -> None:
     """Both shards have more samples, from an earlier and longer run."""
     halo.write("problems.jsonl", *({"id": str(n), "prompt": "-", "tests": "assert f() == 1", "language": "python"}

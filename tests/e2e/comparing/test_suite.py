@@ -11,7 +11,7 @@ import pytest
 import halo_forge as hf
 from e2e.conftest import CommandLine
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 RIGHT, WRONG = "def add(a, b):\n    return a + b", "def add(a, b):\n    return a - b"
 PROBLEMS = [
@@ -45,7 +45,6 @@ def ready(halo: CommandLine) -> CommandLine:
     return halo
 
 
-@pytest.mark.nightly
 def test_a_cell_that_fails_stops_no_other_and_only_what_is_missing_runs_later(ready: CommandLine) -> None:
     (ready.directory / "weak.jsonl").write_text("broken")
     answer = ready("benchmark", "suite", "s.toml")
@@ -81,7 +80,6 @@ def test_the_last_cell_is_checked_before_the_first_runs(ready: CommandLine, old:
     assert not (ready.directory / "results").exists()
 
 
-@pytest.mark.nightly
 def test_from_python_a_changed_cell_runs_again(tmp_path: Path) -> None:
     asked: list[object] = []
     suite: dict[str, Any] = {
@@ -107,7 +105,6 @@ def test_what_is_typed_comes_before_the_file_even_if_it_is_the_default(ready: Co
     assert "--prompts is missing" in ready("benchmark", "run", "--model", "m").complaint
 
 
-@pytest.mark.nightly
 def test_a_function_that_raises_does_not_stop_the_other_models(tmp_path: Path) -> None:
     models = {"broken": lambda messages: messages[0]["choices"], "mine": lambda messages: RIGHT}
     measured = hf.suite({"samples": 1, "models": models, "benchmarks": {"adding": PROBLEMS[:1]}}, output=tmp_path)

@@ -15,7 +15,7 @@ from halo_forge.problems.sets import multipl_e
 from halo_forge.types import Language
 from support.judge.judging import missing_tools
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 FORMATS = Path(__file__).parents[2] / "golden" / "formats"
 HUMANEVAL = load_problems("humaneval").problems
@@ -227,7 +227,6 @@ def judged_here() -> list[dict[str, Any]]:
     return [one for one in MULTIPL_E if not missing_tools(multipl_e.LANGUAGES[one["language"]])]
 
 
-@pytest.mark.nightly
 def test_reference_solutions_of_multipl_e_pass(halo: CommandLine) -> None:
     problems = judged_here()
     halo.write("problems.jsonl", *problems)
@@ -236,7 +235,6 @@ def test_reference_solutions_of_multipl_e_pass(halo: CommandLine) -> None:
     assert f"{len(problems)} of {len(problems)} reference solutions pass" in checked.out
 
 
-@pytest.mark.nightly  # the test above judges the same references
 def test_every_language_of_multipl_e(halo: CommandLine) -> None:
     """Of each problem's answers, the reference solution is accepted and the others are not."""
     problems = judged_here()

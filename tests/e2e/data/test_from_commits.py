@@ -145,7 +145,6 @@ def test_flaky_tests_and_those_that_need_an_unstated_text_are_dropped(made: Made
     assert all("test_luck" in name for name in dropped["flaky"])
 
 
-@pytest.mark.extended
 def test_a_task_has_its_commit_and_a_prompt_with_only_the_message_and_the_signatures(made: Made) -> None:
     (problem,) = load_problems(str(made.path), since="2025-12", until="2025-12").problems
     commit_hash, parent_time = git(made.halo.directory / "calc", "log", "-2", "--format=%H %ct").split()[::3]

@@ -18,7 +18,7 @@ from support.problems.commit_tasks import lines_of, needs
 from support.problems.histories import commit
 from support.servers.serving import serving
 
-pytestmark = [pytest.mark.extended, needs("git")]
+pytestmark = [pytest.mark.nightly, needs("git")]
 
 MAKE = ("data", "from-repo", "project", "--commits", "-o", "mine", "--workers", "1")
 TEST = "    def test_%s(self):\n        assert app.%s, '<b>[red]off'\n"
@@ -53,7 +53,6 @@ def edit(tasks: Path, *lines: str) -> None:
     (tasks / "task-edits.txt").write_text("\r\n".join(lines), encoding="utf-8-sig")
 
 
-@pytest.mark.nightly
 def test_a_pasted_line_updates_the_score_and_only_a_new_prompt_costs_an_episode(halo: CommandLine, tasks: Path) -> None:
     other, name = lines_of(tasks / "problems.jsonl")
     episodes = []
@@ -90,7 +89,6 @@ def test_a_pasted_line_updates_the_score_and_only_a_new_prompt_costs_an_episode(
     assert line in halo("benchmark", "compare", "before/x.json", "now/x.json").out
 
 
-@pytest.mark.nightly
 def test_edits_reach_all_results_without_the_model(halo: CommandLine, tasks: Path) -> None:
     _, name = lines_of(tasks / "problems.jsonl")
     with serving(scripted({"Switch": ["echo a = c = 1 >>app.py"]})) as server:
@@ -135,7 +133,6 @@ def test_edits_reach_all_results_without_the_model(halo: CommandLine, tasks: Pat
     assert hf.load_result(halo.directory / "all/a.json").passed == 2
 
 
-@pytest.mark.nightly
 def test_a_result_that_cannot_be_updated_does_not_hold_up_the_others(halo: CommandLine, tasks: Path) -> None:
     _, name = lines_of(tasks / "problems.jsonl")
     moved = shutil.copytree(tasks, halo.directory / "moved")

@@ -241,7 +241,6 @@ def answered_requests(address: str) -> int:
     return sum(map(int, re.findall(r'requests_total\{path="/verdicts",status="200"\} (\d+)', metrics)))
 
 
-@pytest.mark.extended
 def test_servers_judge_like_this_machine(halo: CommandLine) -> None:
     write_samples(halo, 400)
     assert halo(*SCORE, "local.json").status == 0

@@ -12,7 +12,7 @@ from e2e.conftest import CommandLine
 from e2e.running.test_run import schema
 from support.servers.serving import Act, Body, Server, answer, serving
 
-pytestmark = [pytest.mark.extended, pytest.mark.one_process]
+pytestmark = [pytest.mark.nightly, pytest.mark.one_process]
 
 PROBLEMS: list[dict[str, Any]] = [
     {"id": f"p{n}", "prompt": f"Print {n}.", "language": "python", "expected_output": f"{n}\n"} for n in range(3)

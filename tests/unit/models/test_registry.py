@@ -153,7 +153,7 @@ def test_vllm_has_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
         open_sampler(EngineRequest(find_model("org/some-model", "vllm"), SamplingSettings(), 10))
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_a_package_that_cannot_be_imported(tmp_path: Path) -> None:
     """One that is broken, or of another version than the extra has: a line, and no traceback."""
     for package in ("vllm", "torch", "openvino", "transformers", "peft"):

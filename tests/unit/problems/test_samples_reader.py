@@ -189,7 +189,7 @@ def test_missing_file_and_directory(tmp_path: Path) -> None:
     assert fault(tmp_path) == f"{tmp_path}: a directory; name a file in it, such as {near}"
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 @pytest.mark.parametrize("own", [False, True])
 def test_many_samples_take_no_more_memory_than_their_indices(tmp_path: Path, own: bool) -> None:
     path = tmp_path / "many.jsonl"

@@ -206,7 +206,7 @@ def test_unknown_facts_and_unjudged_episodes_are_not_counted() -> None:
     assert counts[Fact.NO_CHANGE] == FactCount(failed=0, of_failed=2, passed=0, of_passed=1)
 
 
-@pytest.mark.extended
+@pytest.mark.nightly
 def test_the_terminal_counts_them_and_does_without_the_samples(tmp_path: Path) -> None:
     def model(messages: list[dict[str, str]]) -> str:
         if "[c]" in messages[1]["content"] and len(messages) < 8:

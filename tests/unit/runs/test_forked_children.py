@@ -17,7 +17,7 @@ from halo_forge.runs.child import call_in_child, forking_children
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types.events import Listener, ignore
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.nightly
 
 _TASK = """
 import os, sys
@@ -68,7 +68,6 @@ def test_each_call_has_a_fresh_process_that_has_ended_when_it_returns() -> None:
         ("os._exit(7)", RunKilled, r"without a result \(exit status 7\)"),
     ],
 )
-@pytest.mark.nightly(after=2)
 @forking_children()
 def test_a_call_that_fails_says_why_and_the_next_one_works(
     statement: str, error: type[Exception], message: str
