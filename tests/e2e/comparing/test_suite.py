@@ -80,7 +80,7 @@ def test_the_last_cell_is_checked_before_the_first_runs(ready: CommandLine, old:
     assert not (ready.directory / "results").exists()
 
 
-def test_from_python_a_changed_cell_runs_again(tmp_path: Path) -> None:
+def test_from_python_a_function_answers_every_problem_again(tmp_path: Path) -> None:
     asked: list[object] = []
     suite: dict[str, Any] = {
         "samples": 1,
@@ -89,7 +89,7 @@ def test_from_python_a_changed_cell_runs_again(tmp_path: Path) -> None:
     }
     assert hf.suite(suite, output=tmp_path).results["mine", "adding"].total == 2
     measured = hf.suite(suite | {"benchmarks": {"adding": PROBLEMS}}, output=tmp_path)
-    assert (len(asked), measured.results["mine", "adding"].total, measured.failures) == (3, 3, {})
+    assert (len(asked), measured.results["mine", "adding"].total, measured.failures) == (2 + 3, 3, {})
     assert "| mine " in measured._repr_markdown_()
 
 
