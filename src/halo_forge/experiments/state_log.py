@@ -19,7 +19,7 @@ from halo_forge.report.terminal.progress import progress_line
 from halo_forge.store.files import atomic_write, is_locked
 from halo_forge.store.heartbeat import beating
 from halo_forge.store.suite import STATE_FILE, CellState, Status, SuiteState, write_state
-from halo_forge.types.events import Counted, Event, Note, Progress, Waiting
+from halo_forge.types.events import Counted, Event, Note, NoteKind, Progress, Waiting
 
 _STORE_EVERY_S = 2.0
 _KEPT_NOTES = 2
@@ -102,7 +102,7 @@ class StateLog(Closeable):
                     now = self._with_progress(now, event)
                 case Waiting(title=title) | Counted(title=title):
                     now = replace(now, progress=title)
-                case Note(text=text, kind=None):
+                case Note(text=text, kind=None | NoteKind.SERVER_FAILS):
                     now = replace(now, messages=(*now.messages, text)[-_KEPT_NOTES:])
             self._cells[cell] = now
 
