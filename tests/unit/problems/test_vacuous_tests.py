@@ -70,6 +70,9 @@ def test_python_tests_that_cannot_fail_are_repaired_or_recognised(tests: str, ki
     ("tests", "repaired"),
     [
         ("x = 'é'; f(x) == 2; f(1) < 3  # two\n", "x = 'é'; assert f(x) == 2; assert f(1) < 3  # two\n"),
+        ("f(1) == 4  # False\nf(1) == 2  # True", "f(1) == 4  # False\nassert f(1) == 2  # True"),
+        ("f(1) == 4  # -> false\nf(1) == 2\n# False", "f(1) == 4  # -> false\nassert f(1) == 2\n# False"),
+        ("f(1) == False  # False", "assert f(1) == False  # False"),
         ("assert (f(1) == 2, 'why')", "assert f(1) == 2, 'why'"),
         ("assert (f(1) == 2, f(2) == 3)", "assert f(1) == 2 and f(2) == 3"),
         ("f(\r\n  1) == 2\r\nassert g()", "assert \\\nf(1) == 2\r\nassert g()"),

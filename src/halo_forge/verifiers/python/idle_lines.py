@@ -20,6 +20,7 @@ from halo_forge.verifiers.python.processes import runs_in_process
 _MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
 # A suite is parsed only if a statement has "assert (", or has a comparison and does not start with "assert".
 _MAY_BE_IDLE = re.compile(r"assert[ \t]*\(|(?:^|;)[ \t]*+(?!assert\b)[^;\n]*(?:[=!]=|[<>]|\bi[sn]\b)", re.MULTILINE)
+_SAID_TO_BE_FALSE = re.compile(rb"[ \t]*#[-=> \t]*[Ff]alse\b")  # a comment after a comparison
 _READS_RESULT = re.compile(r"\.(?:wasSuccessful|failures|errors)\b")  # of a run of unittest
 
 
@@ -60,9 +61,16 @@ def with_assertions(tests: str, may_test_operators: bool = False) -> str:
         if (assertion := assertions[node]) is not None:
             last_line = node.end_lineno or node.lineno
             start, end = line_starts[node.lineno - 1], line_starts[last_line - 1]
-            text = ast.unparse(assertion).replace(" ", " " + "\\\n" * (last_line - node.lineno), 1)
-            source[start + node.col_offset : end + (node.end_col_offset or 0)] = text.encode()
+            end += node.end_col_offset or 0
+            if not (_SAID_TO_BE_FALSE.match(source, end) and _may_be_false(assertion)):
+                text = ast.unparse(assertion).replace(" ", " " + "\\\n" * (last_line - node.lineno), 1)
+                source[start + node.col_offset : end] = text.encode()
     return source.decode()
+
+
+def _may_be_false(assertion: ast.Assert) -> bool:
+    """In ``f(1) == False  # False``, the comment repeats the expected result, and the comparison has to be true."""
+    return not any(isinstance(node, ast.Constant) and node.value is False for node in ast.walk(assertion))
 
 
 def _is_assertion(node: ast.AST) -> bool:
