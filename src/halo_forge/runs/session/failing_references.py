@@ -91,10 +91,10 @@ def _scores_references(problem_set: ProblemSet, spec: RunSpec, output: Path) -> 
             if spec.samples_file is not None and os.path.samefile(spec.samples_file, problem_set.source):
                 return True
 
+    if spec.samples_file is None and (spec.policy.asks_model or started_run(RunFiles.of(output)).is_generated):
+        return False
     references = {problem.id: problem.solution.strip() for problem in problem_set.problems if problem.solution}
     if not references:
-        return False
-    if spec.samples_file is None and (spec.policy.asks_model or started_run(RunFiles.of(output)).is_generated):
         return False
 
     # The file may be a copy, or the run may be updated. Any other file ends this at its first sample.
