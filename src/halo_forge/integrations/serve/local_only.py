@@ -37,5 +37,5 @@ def _is_local(headers: Headers) -> bool:
         hosts = [urlsplit(f"//{host}").hostname or "" for host in headers.getlist("host")]
     except ValueError:
         return False
-    # Linux connects 0.0.0.0 to loopback, and trainers' examples use that address. It is no page's name.
+    # Linux connects a client of 0.0.0.0 to loopback. Unlike a name, that address cannot belong to a web page.
     return "origin" not in headers and all(is_loopback(host) or host == "0.0.0.0" for host in hosts)
