@@ -249,7 +249,9 @@ def test_a_fatal_refusal_keeps_the_running_answers_and_the_run_resumes(status: i
 
     with serving(capped) as server:
         result, events = run(model=server.url, limit=1, samples=40, concurrency=4)
-        assert (result.samples.total, result.missing + result.unscored) == (6, 34)
+        # Requests overtake each other, and an answer after a refused one is stored but does not count yet.
+        assert len(read_lines("r.samples.jsonl")) == 6
+        assert result.samples.total + result.missing + result.unscored == 40
         assert any("stopped early" in note and "All gone." in note for note in events.notes)
         assert len(server.asked) < 30
 

@@ -126,7 +126,8 @@ def test_exhausted_credit_keeps_the_answers_in_flight(refused: Act) -> None:
 
     with serving(with_credit_for_three) as server:
         result, events = run(model=server.url, samples=8, limit=1, concurrency=4)
-    assert (result.samples.total, result.missing) == (3, 5)
+    # Requests overtake each other, and an answer after a refused one is stored but does not count yet.
+    assert (len(read_lines("r.samples.jsonl")), result.samples.total + result.missing) == (3, 8)
     assert "add credit" in events.notes[-1]
 
 
