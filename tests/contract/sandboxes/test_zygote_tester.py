@@ -6,6 +6,7 @@ import os
 import random
 import re
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -16,6 +17,7 @@ import pytest
 
 from halo_forge.errors import JudgeError
 from halo_forge.sandbox import proc
+from halo_forge.sandbox.zygote.server import Server
 from halo_forge.types import Language, Limits, Outcome, Problem, Verdict
 from halo_forge.verifiers.python.suites import compile_suite
 from halo_forge.verifiers.python.verifier import PythonVerifier
@@ -124,6 +126,16 @@ def test_a_tester_that_was_killed_is_replaced(both: Both) -> None:
             time.sleep(0.01)
         assert verdict_of(both.forked, SUITE, ANSWERS["right"]).outcome is Outcome.ACCEPTED
     assert before == both.zygotes()
+
+
+def test_a_tester_that_the_kernel_has_reaped_counts_as_killed() -> None:
+    """A zygote ignores SIGCHLD for a moment after each job."""
+    tester, init = (os.posix_spawnp(argv[0], argv, os.environ) for argv in (["true"], ["sleep", "60"]))
+    os.waitpid(tester, 0)
+    server = Server(tester, init, socket.socket(socket.AF_UNIX), ([], [], b"0", (), ([], None, None, 0)))
+
+    assert server.close() == (-signal.SIGKILL, 0, 0)
+    assert not status(init)
 
 
 def test_a_tester_that_was_killed_keeps_nobody_from_watching_another_sample(both: Both) -> None:

@@ -123,7 +123,10 @@ class Server:
         self.alive = False
         self.control.close()
         os.kill(self._init_pid or self.pid, SIGKILL)
-        end = reap(self.pid)
+        try:
+            end = reap(self.pid)
+        except ChildProcessError:  # the kernel has reaped it, while `isolation.new_namespace` ignored SIGCHLD
+            end = -SIGKILL, self._reported_us, 0
         if self._init_pid:
             os.waitpid(self._init_pid, 0)
         return end
