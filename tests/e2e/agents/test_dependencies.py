@@ -87,7 +87,9 @@ def test_jars_and_setup_are_prepared_once_read_only_and_part_of_the_run(machine:
     assert machine.halo.json("r.json")["run"]["tools"]["org.example:tool:1.0"].startswith("1.0 (")
     machine.files[JAR_PATH] = b"PK another"
     assert machine("data", "prepare", "p.jsonl", "--fresh").status == 0
-    assert "org.example:tool:1.0" in machine(*SCORE).complaint
+    again = machine(*SCORE)
+    assert (again.status, "the judge has changed (tools.org.example:tool:1.0" in again.err) == (0, True)
+    assert machine.halo.json("r.json")["samples"]["passed"] == 0
 
 
 @pytest.mark.quick

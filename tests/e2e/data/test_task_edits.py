@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,11 +13,11 @@ import halo_forge as hf
 from e2e.conftest import CommandLine
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
-from support.episodes.agents import scripted
+from support.episodes.agents import is_probe, scripted, step_number
 from support.judge.environments import make_environment
 from support.problems.commit_tasks import lines_of, needs
 from support.problems.histories import commit
-from support.servers.serving import serving
+from support.servers.serving import Server, serving
 
 pytestmark = [pytest.mark.nightly, needs("git")]
 
@@ -53,20 +54,23 @@ def edit(tasks: Path, *lines: str) -> None:
     (tasks / "task-edits.txt").write_text("\r\n".join(lines), encoding="utf-8-sig")
 
 
-def test_a_pasted_line_updates_the_score_and_only_a_new_prompt_costs_an_episode(halo: CommandLine, tasks: Path) -> None:
-    other, name = lines_of(tasks / "problems.jsonl")
-    episodes = []
+@pytest.fixture
+def server() -> Iterator[Server]:
+    """A model that switches b on only if its prompt says so."""
+    with serving(scripted({"And b.": ["echo a = b = c = 1 >>app.py"], "Switch": ["echo a = c = 1 >>app.py"]})) as made:
+        yield made
 
-    def model(messages: list[dict[str, str]]) -> str:
-        if len(messages) > 2:
-            return "Done."
-        episodes.append(messages[1]["content"])
-        return f"```bash\necho a = c = {'b = ' * ('And b.' in episodes[-1])}1 >>app.py\n```"
+
+def test_a_pasted_line_updates_the_score_and_only_a_new_prompt_costs_an_episode(
+    halo: CommandLine, tasks: Path, server: Server
+) -> None:
+    other, name = lines_of(tasks / "problems.jsonl")
 
     def run(*lines: str) -> tuple[int, int, int]:
         edit(tasks, *lines)
-        samples = hf.run(model, str(tasks), output=halo.directory / "now/x.json", model_name="m", workers=1).samples
-        return samples.passed, samples.total, len(episodes)
+        samples = hf.run(server.url, str(tasks), output=halo.directory / "now/x.json", workers=1).samples
+        episodes = sum(not is_probe(asked.body) and step_number(asked.body) == 0 for asked in server.asked)
+        return samples.passed, samples.total, episodes
 
     assert run() == (1, 2, 2)
     line = f"{name} drop-test test_app.T.test_case"
