@@ -270,7 +270,7 @@ def test_a_wrong_id_or_command_is_a_user_error(environment: hf.Environment) -> N
 
 
 @pytest.mark.engines("trl")
-@pytest.mark.filterwarnings("ignore:You are using 'environment_factory'", "ignore::FutureWarning")
+@pytest.mark.filterwarnings("ignore:You are using .environment_factory", "ignore::FutureWarning")
 def test_trl_plays_episodes_that_pass_and_fail_with_the_tool_of_a_run() -> None:
     from transformers.utils import get_json_schema
 
