@@ -21,6 +21,8 @@ ADDRESS = "127.0.0.1:6399"
 _UNSHARE = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
 _START_S = 120
 _NODE = ("--node-ip-address=127.0.0.1", "--object-store-memory=100000000", "--disable-usage-stats", "--block")
+# Ray numbers the files of one machine's nodes up to TMP_MAX, which is 20 in current Pythons. The tests start more.
+_RAY = ("python", "-c", "import tempfile; tempfile.TMP_MAX = 1000; from ray.scripts.scripts import main; main()")
 
 
 def can_be_started() -> bool:
@@ -69,7 +71,7 @@ class RayCluster:
             options = (f"--address={ADDRESS}", "--num-cpus=1")
             env = {**(env or {}), "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "1"}
         named = ("unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', name) if name else ()
-        process = self.start(*named, "ray", "start", *options, *_NODE, output=log, env=env)
+        process = self.start(*named, *_RAY, "start", *options, *_NODE, output=log, env=env)
         until = time.monotonic() + _START_S
         while "Ray runtime started" not in log.read_text():
             assert process.poll() is None, log.read_text()
