@@ -97,7 +97,8 @@ mutants: $(VENV)/installed-dev
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
 NIGHTLY := limits unit verdicts debian firefox properties precompiled-cpp-1 precompiled-cpp-2 precompiled-rest \
-	contract disturbed e2e-agents e2e-running e2e-rest plain-programs plain-rest engines-contract engines-guide engines-rest installs extras servers
+	contract disturbed e2e-agents e2e-running e2e-rest plain-programs plain-rest \
+	engines-contract engines-guide engines-training engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
 .PHONY: $(NIGHTLY:%=nightly-%)
 
@@ -165,8 +166,9 @@ nightly-plain-rest: $(VENV)/installed-dev
 # The engines get their own environment, because some of the other tests need them to be absent.
 nightly-engines-contract: ENGINE_TESTS := tests/contract
 nightly-engines-guide: ENGINE_TESTS := --dist load tests/e2e/test_guide.py
-nightly-engines-rest: ENGINE_TESTS := tests $(call ignoring,tests/contract tests/e2e/test_guide.py)
-nightly-engines-contract nightly-engines-guide nightly-engines-rest:
+nightly-engines-training: ENGINE_TESTS := tests/e2e/training
+nightly-engines-rest: ENGINE_TESTS := tests $(call ignoring,tests/contract tests/e2e/test_guide.py tests/e2e/training)
+nightly-engines-contract nightly-engines-guide nightly-engines-training nightly-engines-rest:
 	$(MAKE) engines VENV=$(VENV)/engines
 	$(VENV)/engines/bin/pytest $(PYTEST_OPTIONS) --stage nightly -m engines $(ENGINE_TESTS)
 

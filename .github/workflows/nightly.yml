@@ -33,6 +33,7 @@ jobs:
           - plain-rest
           - engines-contract
           - engines-guide
+          - engines-training
           - engines-rest
           - installs
           - extras
