@@ -13,7 +13,7 @@ import pytest
 
 from halo_forge.errors import HaloForgeError, UserError
 from halo_forge.models import registry
-from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings
+from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings, sample_seed
 from halo_forge.models.messages import Reply, Request
 from halo_forge.models.registry import EngineRequest
 from halo_forge.problems import ProblemSet, load_problems
@@ -135,6 +135,11 @@ def run(**settings: Any) -> tuple[Result, Events]:
 
 def plan(**settings: Any) -> DryRun:
     return dry_run(spec(**settings), ignore, threading.Event())
+
+
+def sample_index(body: JSONObject) -> int:
+    """Which sample of the first problem a request is for. Its number at the server may differ: requests overtake."""
+    return int(body["seed"]) - sample_seed(SamplingSettings().seed, load_problems("p.jsonl").problems[0], 0)
 
 
 def passes(result: Result) -> dict[str, tuple[int, int]]:

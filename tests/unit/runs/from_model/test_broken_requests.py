@@ -31,7 +31,18 @@ from halo_forge.results.schema import Result
 from halo_forge.runs.execute import execute
 from halo_forge.types.events import Progress
 from support.patience import SOON_S
-from support.runs.running import RIGHT, Events, plan, read_json, read_lines, refusal, run, spec, write_problems
+from support.runs.running import (
+    RIGHT,
+    Events,
+    plan,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    sample_index,
+    spec,
+    write_problems,
+)
 from support.servers.serving import Act, Body, End, delta, error, serving, stream
 from support.servers.writer import prose
 
@@ -242,16 +253,14 @@ def test_a_fatal_refusal_keeps_the_running_answers_and_the_run_resumes(status: i
     has_refused, cap = threading.Event(), 6
 
     def capped(number: int, body: Body) -> Act:
-        if number >= cap:
+        if (index := sample_index(body)) >= cap:
             threading.Timer(0.3, has_refused.set).start()
             return refused
-        return replace(answered(), until=has_refused if number >= 4 else None)
+        return replace(answered(), until=has_refused if index >= 4 else None)
 
     with serving(capped) as server:
         result, events = run(model=server.url, limit=1, samples=40, concurrency=4)
-        # Requests overtake each other, and an answer after a refused one is stored but does not count yet.
-        assert len(read_lines("r.samples.jsonl")) == 6
-        assert result.samples.total + result.missing + result.unscored == 40
+        assert (result.samples.total, result.missing + result.unscored) == (6, 34)
         assert any("stopped early" in note and "All gone." in note for note in events.notes)
         assert len(server.asked) < 30
 

@@ -28,7 +28,18 @@ from halo_forge.training.spec import RaftSettings
 from halo_forge.types import Prices, Sample
 from halo_forge.types.events import Progress, ignore
 from halo_forge.types.usage import Spent, Usage
-from support.runs.running import RIGHT, WRONG, passes, plan, read_json, read_lines, refusal, run, write_problems
+from support.runs.running import (
+    RIGHT,
+    WRONG,
+    passes,
+    plan,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    sample_index,
+    write_problems,
+)
 from support.servers.serving import Act, Body, delta, error, prompt_of, serving, stream
 
 pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("folder")]
@@ -122,12 +133,11 @@ def test_several_servers_share_the_limit() -> None:
 )
 def test_exhausted_credit_keeps_the_answers_in_flight(refused: Act) -> None:
     def with_credit_for_three(number: int, body: Body) -> Act:
-        return Act(Service()(number, body).content, after_s=0.5) if number < 3 else refused
+        return Act(Service()(number, body).content, after_s=0.5) if sample_index(body) < 3 else refused
 
     with serving(with_credit_for_three) as server:
         result, events = run(model=server.url, samples=8, limit=1, concurrency=4)
-    # Requests overtake each other, and an answer after a refused one is stored but does not count yet.
-    assert (len(read_lines("r.samples.jsonl")), result.samples.total + result.missing) == (3, 8)
+    assert (result.samples.total, result.missing) == (3, 5)
     assert "add credit" in events.notes[-1]
 
 
