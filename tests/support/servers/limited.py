@@ -29,6 +29,13 @@ def task(length: int) -> str:
     return f"Think for {length} tokens."
 
 
+def _prefilled_tokens(message: Body) -> int:
+    """SGLang gets the thinking in the content too, and reads it only there. The marks are no tokens of this model."""
+    if message["content"].startswith("<think>"):
+        return len(tokens_of(re.sub("</?think>", "", message["content"])))
+    return len(tokens_of(message.get("reasoning_content", "")) + tokens_of(message["content"]))
+
+
 @dataclass(frozen=True)
 class Limited:
     """The traits of a server.
@@ -52,7 +59,7 @@ class Limited:
 
     def __call__(self, number: int, body: Body) -> Act:
         question, *prefill = body["messages"]
-        done = sum(len(tokens_of(one.get("reasoning_content", "")) + tokens_of(one["content"])) for one in prefill)
+        done = sum(map(_prefilled_tokens, prefill))
         prompt, asked = 8 + len(question["content"]) // 4 + done, body.get("max_tokens", 0)
         if asked > self.cap:
             return REFUSALS[self.refusal](self.cap)
