@@ -206,7 +206,8 @@ class Continuation:
             return None
         if _was_stopped(written):
             estimate, written = written.n_tokens or 0, _recounted(written, rest)
-            if (written.n_tokens or 0) + SLACK_TOKENS < estimate:  # so the rest was given too low a limit
+            had_too_low_limit = (written.n_tokens or 0) + SLACK_TOKENS < estimate
+            if had_too_low_limit and Anomaly.CONTEXT_FULL not in (rest.anomalies or ()):
                 draft = replace(draft, may_be_longer=True)
 
         if is_thinking and (rest.reasoning or rest.think_tokens):  # the server has got a parser since

@@ -506,6 +506,9 @@ class Requester:
         """
         fmt, single = self.format, replace(request, count=1)
         if not request.prompt.in_conversation and not await self._gets_answer(single, fmt, fmt.min_token_limit):
+            if request.prompt.written is not None:
+                # Its start may be what fails. If the server is seen to be up, the retries end, and it is drawn again.
+                await self._answers_question(request, fmt)
             return False
         is_answered = await self._answers_question(request, fmt)
         self.has_answered = self.has_answered or is_answered

@@ -77,6 +77,25 @@ def test_a_broken_answer_keeps_its_token_limit() -> None:
     assert (sample.text, sample.finish_reason) == ("".join(tokens_of(SAID)[:100]), FinishReason.LENGTH)
 
 
+def test_a_broken_answer_ends_with_the_context_even_if_its_tokens_were_overestimated() -> None:
+    traits = Limited(context=2000, refusal="server error", continues=True)  # 50 tokens in each event
+    with serving(Breaking(traits, 26), context=2000) as server:
+        (sample,) = ask(server, [replace(PROBLEM, prompt=task(2500))], max_tokens=4096, think_room=32_768)
+    assert (sample.finish_reason, sample.prompt_tokens + sample.n_tokens) == (FinishReason.LENGTH, 2000)
+    assert set(sample.anomalies) == {Anomaly.CONTINUED, Anomaly.CONTEXT_FULL}
+    assert server.asked[-1].body["max_tokens"] > 1  # the rest was the last request
+
+
+def test_a_broken_answer_is_drawn_again_if_the_server_fails_only_with_its_start() -> None:
+    def failing_with_long_starts(number: int, body: Body) -> Act:
+        is_long = len(tokens_of(body["messages"][-1].get("reasoning_content", ""))) >= 100
+        return error(500, "something went wrong") if is_long else Writer(THOUGHT, SAID)(number, body)
+
+    with serving(Breaking(failing_with_long_starts, 100)) as server:
+        (sample,) = ask(server, retry=replace(HASTY, max_outage_s=10))
+    assert (sample.reasoning, sample.text, sample.anomalies) == (THOUGHT, SAID, (Anomaly.REDRAWN,))
+
+
 def test_a_broken_completion_is_continued() -> None:
     lines = [f"    x{number} = 0\n" for number in range(80)]
 
