@@ -78,18 +78,18 @@ def test_an_answer_is_whole_if_it_fits_and_else_reported_as_cut(seed: int) -> No
         )
 
 
-def whole_answers(noisy: Noisy, listed: dict[str, Any], lengths: list[int], temperature: float) -> dict[str, bool]:
-    """Whether each answer is whole. Like a user, it repeats the command for the samples without a verdict."""
+def final_answers(noisy: Noisy, listed: dict[str, Any], lengths: list[int], temperature: float) -> dict[str, Sample]:
+    """The samples with a verdict. Like a user, it repeats the command for the others."""
     problems = [Problem(str(n), f"{n}. {task(length)}", Language.PYTHON) for n, length in enumerate(lengths)]
-    verdicts: dict[str, bool] = {}
+    final: dict[str, Sample] = {}
     with serving(noisy, **listed) as server:
         for _ in range(3):
             noisy.drawn.clear()
-            missing = [problem for problem in problems if problem.id not in verdicts]
+            missing = [problem for problem in problems if problem.id not in final]
             samples = ask(server, missing, retry=replace(HASTY, max_attempts=10), temperature=temperature, **DEFAULT)
             assert max(noisy.drawn.values(), default=0) <= HASTY.max_failed_answers
-            verdicts |= {sample.problem_id: sample.text.endswith(RIGHT) for sample in samples if sample.error is None}
-    return verdicts
+            final |= {sample.problem_id: sample for sample in samples if sample.error is None}
+    return final
 
 
 @pytest.mark.nightly(after=12)
@@ -106,15 +106,19 @@ def test_chance_failures_change_no_verdict(seed: int) -> None:
     noisy = replace(noisy, gap_s=draw.choice([0, 0, 0.004]), booked=draw.choice([math.inf, traits.quota]))
     noisy.gap_status = draw.choice([429, 503])
 
-    expected = whole_answers(Noisy(traits, booked=noisy.booked), listed, lengths, temperature)
-    observed = whole_answers(noisy, listed, lengths, temperature)
+    expected = final_answers(Noisy(traits, booked=noisy.booked), listed, lengths, temperature)
+    observed = final_answers(noisy, listed, lengths, temperature)
     for number, length in enumerate(lengths):
-        verdicts = {expected.get(str(number)), observed.get(str(number))}
+        pair = expected.get(str(number)), observed.get(str(number))
+        verdicts = {sample and sample.text.endswith(RIGHT) for sample in pair}
+        # The order of requests differs between runs, so a failure has to show how the samples have ended.
+        ends = [sample and (sample.finish_reason, sample.n_tokens, sample.anomalies, sample.refusal) for sample in pair]
+        case = f"{noisy}, {listed}, length {length}: {ends}"
         # A quota that is booked first can hide the cap behind it. A longer answer is then continued to its real end.
         may_pass_cap = noisy.booked < math.inf and traits.continues and length > traits.cap
-        assert verdicts != {True, False} or may_pass_cap, (noisy, listed, length)
-        assert None not in verdicts or may_lack_verdict(traits, length), (noisy, listed, length)
-        assert False not in verdicts or length + MARGIN > room, (noisy, listed, length)
+        assert verdicts != {True, False} or may_pass_cap, case
+        assert None not in verdicts or may_lack_verdict(traits, length), case
+        assert False not in verdicts or length + MARGIN > room, case
 
 
 def test_a_quota_that_holds_two_requests_is_recognised() -> None:
