@@ -70,7 +70,7 @@ def test_a_text_that_would_lose_something_has_no_tree(text: str) -> None:
     assert tree_of(text) is None
 
 
-@settings(max_examples=300, derandomize=True, deadline=None)
+@settings(max_examples=300)
 @given(st.lists(st.sampled_from(PIECES), max_size=40).map("".join))
 def test_no_word_is_lost(text: str) -> None:
     if (tree := tree_of(text)) is not None:
