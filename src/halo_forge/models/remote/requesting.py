@@ -502,17 +502,14 @@ class Requester:
         """Whether the server answers a control request, which would show that it refuses the model's own text.
 
         Outside a conversation, that text can only be the new answer. So the prompt first has to pass with the lowest
-        token limit. If it does not, the prompt is at fault, and not the model.
+        token limit. If it does not, the prompt is at fault, and not the model. The control request is sent even then:
+        its answer shows that the server is up, so that only this request is given up, and not the run.
         """
         fmt, single = self.format, replace(request, count=1)
-        if not request.prompt.in_conversation and not await self._gets_answer(single, fmt, fmt.min_token_limit):
-            if request.prompt.written is not None:
-                # Its start may be what fails. If the server is seen to be up, the retries end, and it is drawn again.
-                await self._answers_question(request, fmt)
-            return False
-        is_answered = await self._answers_question(request, fmt)
-        self.has_answered = self.has_answered or is_answered
-        return is_answered
+        takes_prompt = request.prompt.in_conversation or await self._gets_answer(single, fmt, fmt.min_token_limit)
+        passes = await self._answers_question(request, fmt) and takes_prompt
+        self.has_answered = self.has_answered or passes
+        return passes
 
     async def _answers_question(self, request: Request, fmt: RequestFormat) -> bool:
         """Whether a harmless prompt gets an answer. It has the same token limit, which may be what is refused."""

@@ -67,6 +67,22 @@ def test_a_refusal_of_one_prompt_in_unknown_words_does_not_end_the_run(refused: 
     assert [sample.error is not None for sample in samples] == [str(number) == refused for number in range(3)]
 
 
+@pytest.mark.parametrize("empty", [stream(), stream(": ping"), stream("data: [DONE]")], ids=["bare", "ping", "done"])
+def test_streams_without_an_event_are_not_the_fault_of_the_model(empty: Act) -> None:
+    def act(number: int, body: Body) -> Act:
+        return empty if prompt_of(body) == "0" and body["max_tokens"] > 32 else right(number, body)
+
+    with serving(act) as server:
+        (sample,) = ask(server, problems(1), retry=replace(HASTY, max_attempts=10))
+    assert (sample.finish_reason, sample.refusal) == (FinishReason.ERROR, None)
+
+
+def test_a_last_prompt_on_which_the_server_fails_is_no_outage() -> None:
+    with serving(lambda n, body: error(500, "no") if prompt_of(body).startswith("1") else right(n, body)) as server:
+        samples = ask(server, problems(2), concurrency=1, retry=replace(HASTY, max_outage_s=10))
+    assert [sample.finish_reason for sample in samples] == [FinishReason.STOP, FinishReason.ERROR]
+
+
 def test_a_refusal_of_all_prompts_ends_the_run_soon() -> None:
     with serving(lambda *_: error(400, "no")) as server, pytest.raises(ModelError, match="refuses: HTTP 400: no"):
         ask(server, problems(99), concurrency=2)

@@ -120,8 +120,7 @@ class StartReader:
         self.is_done = True
 
     def finish(self, *, streamed: bool) -> None:
-        if not (self.is_done or self._has_event):
-            raise BrokenStream("the stream is empty")
+        """Any event has shown that the server takes the request."""
 
 
 @dataclass(slots=True)

@@ -314,6 +314,8 @@ class ServerClient:
                     reader.feed(self._parse_event(response, raw, AnswerFailed))
                 if reader.is_done:
                     break
+            if not (chunk or attempt.events):  # a gateway that has lost its server says nothing about the request
+                raise BrokenStream("the stream is empty")
             if reader.is_done or not chunk:
                 return reader.finish(streamed=True)
 
