@@ -22,8 +22,9 @@ pytestmark = [pytest.mark.extended, pytest.mark.engines("transformers", "trl")]
 
 _TRL = find_spec("trl")
 _FOLDER = None if _TRL is None else Path(str(_TRL.origin)).with_name("chat_templates")
-# Thinking is off by default in the first two, and on in the third. The fourth has a date.
-_FIRST = ("qwen3_5_nothink", "gemma4", "qwen3", "llama3_1", "smolvlm")
+# Thinking is off by default in the first two, and on in the third. The fourth has a date. The default of the
+# last is neither on nor off.
+_FIRST = ("qwen3_5_nothink", "gemma4", "qwen3", "llama3_1", "smolvlm", "minicpm5")
 _NOT_PARSED = ("olmo3_instruct", "deepseekv4_1_flash")  # the run ends with llama.cpp's reason
 _FOR_IMAGES = ("idefics", "smolvlm", "llava")  # in transformers, these leave out a message that is plain text
 _ALL = () if _FOLDER is None else sorted(file.stem for file in _FOLDER.glob("*.jinja"))

@@ -22,6 +22,9 @@ CHAT_ML = (
     "{% if add_generation_prompt %}<|im_start|>assistant\n{% endif %}"
 )
 THINKS_IF_ASKED = CHAT_ML + "{% if enable_thinking %}<think>\n{% endif %}"
+CHOOSES_ITSELF = (
+    CHAT_ML + "{% if enable_thinking is true %}<think>\n{% elif enable_thinking is false %}<think></think>{% endif %}"
+)
 PROBLEM = {"id": "p", "prompt": "def f():\n    1\n", "prompt_is_code": True, "tests": "assert f() == 7"}
 # The line break and its indentation are one token. After a line break on its own, the model writes nothing.
 BODY = ("1", "ĊĠĠĠ", "Ġreturn", "Ġ", "7")
@@ -85,6 +88,16 @@ def test_a_chat_model_does_not_think_unless_its_template_does(halo: CommandLine,
     assert tokens[0] == tokens[1]
     compared = " ".join(halo("benchmark", "compare", "earlier.json", "file.json").out.split())
     assert "with and without thinking: on in earlier.json, off in file.json" in compared
+
+
+def test_a_template_that_leaves_thinking_to_the_model_gets_no_switch(halo: CommandLine, model_path: Path) -> None:
+    plain = write_model(model_path, halo.directory / "plain.gguf", knows_turn_end=True)
+    file = write_model(model_path, halo.directory / "chat.gguf", knows_turn_end=True, template=CHOOSES_ITSELF)
+    with served(file) as address:
+        models = {"plain": plain, "file": file, "server": address}
+        for name, model in models.items():
+            assert "differently" not in run(halo, model, output=f"{name}.json").err
+    assert len({halo.lines(f"{name}.samples.jsonl")[0]["prompt_tokens"] for name in models}) == 1
 
 
 def test_a_run_resumes_after_a_restart_but_not_with_a_new_checkpoint(halo: CommandLine, model_path: Path) -> None:

@@ -62,6 +62,8 @@ class GgufPrompts:
             self.variables = replace(settings, thinking=thinking).template_arguments
         if self.dated_template or not settings.uses_prompt_revision_1:
             self.variables |= self._template.fixed_date
+        if not settings.uses_prompt_revision_1:
+            self.variables |= self._template.unset_switch(self.variables)
 
         date = recorded_date(original) if choice.style is PromptStyle.CHAT else None
         self.choice = replace(choice, thinking=thinking, date=date)

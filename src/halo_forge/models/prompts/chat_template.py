@@ -56,6 +56,15 @@ class ChatTemplate:
         match = None if prints_date(self.source) else _HARD_CODED_DATE.search(self.source)
         return {} if match is None else {"date_string": match[1]}
 
+    def unset_switch(self, variables: JSONObject) -> JSONObject:
+        """The variable that keeps a template's default if that is neither on nor off (MiniCPM5); otherwise empty.
+
+        llama.cpp always defines ``enable_thinking``, so a null has to stand for the undefined switch.
+        """
+        default = self.question(variables)
+        on, off, null = (self.question({"enable_thinking": value} | variables) for value in (True, False, None))
+        return {"enable_thinking": None} if default == null and default not in (on, off) else {}
+
     def question(self, variables: JSONObject) -> str | None:
         """The prompt for the test conversation `QUESTION`; ``None`` if the template raises an error."""
         return self._render(QUESTION, {**variables, "add_generation_prompt": True})

@@ -82,6 +82,10 @@ async def _llama_server_prompts(
     if thinking is None and thinks_by_default is not None and prompt is not None:
         # The template has a switch that nobody set. It is on if switching it on leaves the server's prompt unchanged.
         thinking = prompt == await render_on_server(thinking=True)
+    unset = {} if settings.uses_prompt_revision_1 else template.unset_switch(settings.template_arguments)
+    if unset and prompt == await render_on_server(thinking=True):
+        defaults |= unset
+        prompt = await render_on_server(thinking)
     reference = replace(settings, thinking=thinking).template_arguments
     if prompt is not None:
         template.warn_of_difference(f"the server at {client.base}", reference, prompt)
