@@ -109,7 +109,8 @@ class RequestLimit:
     def value(self) -> int | None:
         """The limit that follows from what is known now."""
         server, limit = self.server, self._highest()
-        if not self._has_room or (self.prompt.written and server.cap):
+        # Without a limit, a continued answer would get a server's cap twice, and never show that there is one.
+        if not self._has_room or (self.prompt.written and (server.cap or not server.books)):
             return limit
 
         allows_rest = self.fmt.model.kind.overflow is Overflow.NEEDS_NO_LIMIT and self._room() < self._wanted
@@ -188,7 +189,8 @@ class RequestLimit:
         server, running = self.server, self.sender.client.open_requests
         if self._wanted < ANSWER_TOKENS:
             return
-        if not server.books and server.throttles_most(running) and server.is_test_due("throttled"):
+        may_be_booked = self._sent is not None and not server.books
+        if may_be_booked and server.throttles_most(running) and server.is_test_due("throttled"):
             self._note_booking(await self._search.control(MIN_TOKEN_LIMIT) is None)
 
         # A quota below the limit refuses it for good. One that is only used up for now must not shorten answers.
