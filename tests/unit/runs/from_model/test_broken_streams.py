@@ -77,10 +77,11 @@ def test_a_broken_answer_keeps_its_token_limit() -> None:
     assert (sample.text, sample.finish_reason) == ("".join(tokens_of(SAID)[:100]), FinishReason.LENGTH)
 
 
+@pytest.mark.parametrize("context", [32_768, 2500], ids=["a rest above the cap", "a rest below it"])
 @pytest.mark.parametrize("owner", ["vllm", "sglang"])
-def test_a_broken_answer_ends_at_a_cap_that_no_request_has_met_yet(owner: str) -> None:
-    traits = Limited(cap=2000, context=32_768, thinks=False, continues=True)  # 50 tokens in each event
-    with serving(Breaking(traits, 13), context=32_768, owned_by=owner) as server:
+def test_a_broken_answer_ends_at_a_cap_that_no_request_has_met_yet(owner: str, context: int) -> None:
+    traits = Limited(cap=2000, context=context, thinks=False, continues=True)  # 50 tokens in each event
+    with serving(Breaking(traits, 13), context=context, owned_by=owner) as server:
         (sample,) = ask(server, [replace(PROBLEM, prompt=task(2300))], max_tokens=4096, think_room=32_768)
     assert (sample.finish_reason, sample.n_tokens) == (FinishReason.LENGTH, 2000)
 

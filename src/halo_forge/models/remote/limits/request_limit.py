@@ -61,6 +61,8 @@ class RequestLimit:
         if self._needs_count():
             await self._count()
         async with self.server.lock:
+            if self.prompt.written and self.value() is None:
+                await self._test_for_cap()
             self._sent = self.value()
             self._revision = self.server.revision
         return self._sent
@@ -109,8 +111,7 @@ class RequestLimit:
     def value(self) -> int | None:
         """The limit that follows from what is known now."""
         server, limit = self.server, self._highest()
-        # Without a limit, a continued answer would get a server's cap twice, and never show that there is one.
-        if not self._has_room or (self.prompt.written and (server.cap or not server.books)):
+        if not self._has_room or (self.prompt.written and server.cap):
             return limit
 
         allows_rest = self.fmt.model.kind.overflow is Overflow.NEEDS_NO_LIMIT and self._room() < self._wanted
@@ -247,6 +248,20 @@ class RequestLimit:
         async with self.server.lock:
             if self.server.cap is None and not self.server.has_taken(limit := self.value()):
                 await self._lower(limit)
+
+    async def _test_for_cap(self) -> None:
+        """Requests without a limit show a cap only when it cuts one, so an answer in two parts could outgrow it."""
+        server, written = self.server, self.prompt.written_tokens
+        limit = self._highest() + written - SLACK_TOKENS  # a control prompt is a few tokens longer
+        if server.books or server.has_taken(limit) or not server.is_test_due("continued"):
+            return
+        search = self._search.without_prefill()
+        if (refusal := await search.refusal(limit)) is None or _is_overflow(refusal):
+            return
+        if is_throttling(refusal):
+            self._note_booking(books=True)
+        else:
+            self._set_bound(await search.lower(limit, refusal, self._known_prompt_tokens() - written), is_guess=True)
 
     async def _cut_at_bound(self, choice: Choice, sent: int) -> Choice:
         """Mark an answer that a lowered limit has cut, after testing whether the server takes more."""
