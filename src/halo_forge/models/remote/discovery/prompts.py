@@ -83,7 +83,7 @@ async def _llama_server_prompts(
         # The template has a switch that nobody set. It is on if switching it on leaves the server's prompt unchanged.
         thinking = prompt == await render_on_server(thinking=True)
     unset = {} if settings.uses_prompt_revision_1 else template.unset_switch(settings.template_arguments)
-    if unset and prompt == await render_on_server(thinking=True):
+    if unset and prompt == await render_on_server(thinking=True):  # else its owner may have switched it off
         defaults |= unset
         prompt = await render_on_server(thinking)
     reference = replace(settings, thinking=thinking).template_arguments
