@@ -119,6 +119,19 @@ def test_pytest_has_to_be_in_the_environment(sandbox: Sandbox, interpreter: Inte
         judge(sandbox, interpreter, DOUBLES, tests=tests, framework=Framework.PYTEST)
 
 
+def test_a_runner_without_time_for_its_start_is_no_failure_of_the_solution(sandbox: Sandbox, tmp_path: Path) -> None:
+    packages = make_environment(tmp_path / "env")
+    (packages / "pytest.py").write_text("while True:\n    pass\n")
+    (packages / "pytest-9.0.dist-info").mkdir()
+    (packages / "pytest-9.0.dist-info" / "METADATA").write_text("Name: pytest\nVersion: 9.0\n")
+    python = find_interpreter(str(tmp_path / "env"))
+    verifier = PythonVerifier(JudgeContext(sandbox, Limits(cpu_s=1.0), python=python))
+    tests = "def test_f():\n    assert f(1) == 2"
+    problem = Problem("p", "", Language.PYTHON, tests=tests, entry_point="f", framework=Framework.PYTEST)
+    with pytest.raises(JudgeError, match=r"could not import their runner .*of CPU time.*--time-limit"):
+        verifier.verify(problem, Sample("p", 0, DOUBLES))
+
+
 def test_tests_without_memory_for_their_packages_are_no_failure_of_the_solution(
     sandbox: Sandbox, interpreter: Interpreter
 ) -> None:

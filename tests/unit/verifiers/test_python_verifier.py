@@ -15,16 +15,18 @@ from halo_forge.verifiers.python.verifier import PythonVerifier
 from halo_forge.verifiers.tools.shipped import START
 
 STANDS_STILL = "import time; time.sleep(60)"
+SPINS = "while True: pass"
+UNITTEST = "import unittest\nclass Tests(unittest.TestCase):\n    def test_f(self):\n        self.assertEqual(f(), 1)\n"
 
 
 class Late:
-    """A sandbox in which the program that reads the source gets nowhere, as on a machine that stands still."""
+    """A sandbox in which the program that reads the source gets nowhere, because `start` runs in its place."""
 
-    def __init__(self, sandbox: Sandbox) -> None:
-        self._sandbox = sandbox
+    def __init__(self, sandbox: Sandbox, start: str = STANDS_STILL) -> None:
+        self._sandbox, self._start = sandbox, start
 
     def run(self, command: Command) -> Execution:
-        argv = tuple(STANDS_STILL if word == START else word for word in command.argv)
+        argv = tuple(self._start if word == START else word for word in command.argv)
         return self._sandbox.run(replace(command, argv=argv, zygote=None))
 
     def close(self) -> None:
@@ -60,3 +62,26 @@ def test_a_machine_that_was_late_is_no_compile_error(sandbox: Sandbox) -> None:
     problem = Problem("p", "Print 0.", Language.PYTHON, cases=(Case("", "0"),))
     with pytest.raises(JudgeError, match="had not read the source"):
         PythonVerifier(context).verify(problem, Sample("p", 0, "print(0)"))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "problem",
+    [
+        Problem("p", "", Language.PYTHON, cases=(Case("", "1"),)),
+        Problem("p", "", Language.PYTHON, tests=UNITTEST, entry_point="f"),
+    ],
+    ids=["program", "suite"],
+)
+def test_a_start_that_uses_up_the_time_is_no_compile_error(sandbox: Sandbox, problem: Problem) -> None:
+    verifier = PythonVerifier(JudgeContext(Late(sandbox, SPINS), Limits(cpu_s=0.1)))
+    with pytest.raises(JudgeError, match=r"python did not start .*of CPU time.*--time-limit"):
+        verifier.verify(problem, Sample("p", 0, "def f():\n    return 1\nprint(f())"))
+
+
+@pytest.mark.extended
+def test_a_framework_gets_time_for_its_start(sandbox: Sandbox) -> None:
+    problem = Problem("p", "", Language.PYTHON, tests=UNITTEST, entry_point="f")
+    verifier = PythonVerifier(JudgeContext(sandbox, Limits(cpu_s=1.0)))
+    verdict = verifier.verify(problem, Sample("p", 0, f"def f():\n    {SPINS}"))
+    assert (verdict.outcome, verdict.detail) == (Outcome.TIME_LIMIT, "used more than 1.5 s of CPU time")

@@ -108,6 +108,7 @@ def read_payload(fd: int) -> tuple[dict[str, Any], bytes]:
 
 def load_suite(payload: dict[str, Any], attachment: bytes, record: Record, module: str) -> Suite | None:
     """The suite, to be executed in a module of that name; ``None`` if it can't be used, which is recorded."""
+    record.write({"importing": "their runner"})  # if the run dies while this key is set, it is a judge error
     try:
         suite = _create_suite(payload, attachment, module)
         _import_packages(suite, record)
@@ -121,12 +122,11 @@ def load_suite(payload: dict[str, Any], attachment: bytes, record: Record, modul
 def _import_packages(suite: Suite, record: Record) -> None:
     """Import the modules that the tests need. This happens early, so that a failure can't be the solution's."""
     if suite.packages:
-        record.write({"importing": ", ".join(suite.packages)})  # if the run dies here, it is a judge error
+        record.write({"importing": ", ".join(suite.packages)})
         for name in suite.packages:
             __import__(name)
     exec(suite.imports, {})
-    if suite.packages:
-        record.write({"importing": None})
+    record.write({"importing": None})
 
 
 def _create_suite(payload: dict[str, Any], attachment: bytes, module: str) -> Suite:

@@ -11,6 +11,7 @@ from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Execution, JSONObject, KilledBy, Outcome, Verdict
 from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure, with_process_limit
 
+RAISE_LIMITS = "give more with [[--memory-limit]] or [[--time-limit]]"
 _FAILURE_OUTCOMES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # trusted without the nonce
 
 
@@ -52,10 +53,7 @@ def suite_verdict(execution: Execution, report: JSONObject, limits: ResourceLimi
     if report.get("parsed") is not True:
         reason = why_not_parsed(execution, limits)
         if report.get("importing"):  # the run ended while the tests' own imports ran
-            raise JudgeError(
-                f"the tests could not import {report['importing']} ({reason.strip()}); "
-                "give more with [[--memory-limit]] or [[--time-limit]]"
-            )
+            raise JudgeError(f"the tests could not import {report['importing']} ({reason.strip()}); {RAISE_LIMITS}")
         return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=report.get("detail") or reason)
     outcome, detail = _suite_outcome(report, execution, limits)
     total = max(report.get("total", 1), 1)

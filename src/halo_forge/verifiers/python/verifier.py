@@ -49,7 +49,7 @@ from halo_forge.verifiers.python.harness import with_harness
 from halo_forge.verifiers.python.idle_lines import repaired_tests
 from halo_forge.verifiers.python.in_function import in_function
 from halo_forge.verifiers.python.processes import runs_in_process
-from halo_forge.verifiers.python.reports import SuiteRun, read_report, suite_verdict, why_not_parsed
+from halo_forge.verifiers.python.reports import RAISE_LIMITS, SuiteRun, read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python.suites import compile_suite, framework_of, skip_asserts, suite_fields
 from halo_forge.verifiers.python.two_passes import judge_in_two_passes
 from halo_forge.verifiers.references import reference_passes
@@ -60,6 +60,7 @@ from halo_forge.verifiers.tools.shipped import pytest_packages
 _IN_PREAMBLE = b"started preamble"  # the result of a run that ended in the problem's preamble
 _PREAMBLE_FILE = "preamble.py"
 _MAX_WAITING_S = 60.0
+_FRAMEWORK_START_S = 0.5  # added to the CPU limit, because pytest needs about 0.35 s for an empty suite
 _SUITE_STYLES = frozenset({TestStyle.ASSERTS, TestStyle.PYTEST, TestStyle.UNITTEST})
 _SELF_TESTS = (
     Problem("self-test", "", Language.PYTHON, cases=(Case("", "ready\n"),)),
@@ -245,6 +246,8 @@ class PythonVerifier:
         payload["separates_names"] = separates_names
         attachment = self._pytest_attachment() if framework is Framework.PYTEST else bytecode
         limits = self._limits(problem, f"{code}{problem.tests}")
+        if framework is not Framework.ASSERTS:
+            limits = replace(limits, cpu_s=limits.cpu_s + _FRAMEWORK_START_S)
         if problem.in_process:
             # Suites with threads and sockets often wait forever for a wrong answer, and some have limits of minutes.
             limits = replace(limits, wall_limit_s=min(limits.wall_s, limits.cpu_s + _MAX_WAITING_S))
@@ -317,9 +320,11 @@ class PythonVerifier:
 
     def _run(self, command: Command) -> Execution:
         execution = self._context.run(command)
-        if not execution.result and execution.killed_by is None:  # our programs always write a result
+        if execution.result:  # our programs write one before they read the answer
+            return execution
+        if execution.killed_by is None:
             raise JudgeError(f"python did not start in the sandbox: {shorten(execution.failure_reason)}")
-        return execution
+        raise JudgeError(f"python did not start ({why_not_parsed(execution, command.limits)}); {RAISE_LIMITS}")
 
 
 def _mentions_numpy(problem: Problem, code: str, form: SampleForm) -> bool:
