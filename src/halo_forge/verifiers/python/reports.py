@@ -52,7 +52,7 @@ def suite_verdict(execution: Execution, report: JSONObject, limits: ResourceLimi
         raise UnusableTests(report["detail"])
     if report.get("parsed") is not True:
         reason = why_not_parsed(execution, limits)
-        if report.get("importing"):  # the run ended while the tests' own imports ran
+        if report.get("importing"):  # the run ended while the tests or their runner were loaded
             raise JudgeError(f"the tests could not import {report['importing']} ({reason.strip()}); {RAISE_LIMITS}")
         return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=report.get("detail") or reason)
     outcome, detail = _suite_outcome(report, execution, limits)
