@@ -6,12 +6,13 @@ import json
 from contextlib import suppress
 from typing import NamedTuple
 
+from halo_forge.advice import say
 from halo_forge.errors import JudgeError, UnusableTests
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Execution, JSONObject, KilledBy, Outcome, Verdict
 from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure, with_process_limit
 
-RAISE_LIMITS = "give more with [[--memory-limit]] or [[--time-limit]]"
+RAISE_LIMITS = say("give more with [[--memory-limit]] or [[--time-limit]]")
 _FAILURE_OUTCOMES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # trusted without the nonce
 
 
@@ -53,7 +54,7 @@ def suite_verdict(execution: Execution, report: JSONObject, limits: ResourceLimi
     if report.get("parsed") is not True:
         reason = why_not_parsed(execution, limits)
         if report.get("importing"):  # the run ended while the tests or their runner were loaded
-            raise JudgeError(f"the tests could not import {report['importing']} ({reason.strip()}); {RAISE_LIMITS}")
+            raise JudgeError(f"the tests could not import {report['importing']} ({reason.strip()}); " + RAISE_LIMITS)
         return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=report.get("detail") or reason)
     outcome, detail = _suite_outcome(report, execution, limits)
     total = max(report.get("total", 1), 1)

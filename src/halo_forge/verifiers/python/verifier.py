@@ -324,7 +324,7 @@ class PythonVerifier:
             return execution
         if execution.killed_by is None:
             raise JudgeError(f"python did not start in the sandbox: {shorten(execution.failure_reason)}")
-        raise JudgeError(f"python did not start ({why_not_parsed(execution, command.limits)}); {RAISE_LIMITS}")
+        raise JudgeError(f"python did not start ({why_not_parsed(execution, command.limits)}); " + RAISE_LIMITS)
 
 
 def _mentions_numpy(problem: Problem, code: str, form: SampleForm) -> bool:
