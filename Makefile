@@ -96,7 +96,8 @@ mutants: $(VENV)/installed-dev
 
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
-NIGHTLY := limits unit verdicts debian firefox properties precompiled-cpp-1 precompiled-cpp-2 precompiled-rest \
+PRECOMPILED_CPP := precompiled-cpp-1 precompiled-cpp-2 precompiled-cpp-3
+NIGHTLY := limits unit verdicts debian firefox properties $(PRECOMPILED_CPP) precompiled-rest \
 	contract disturbed e2e-agents e2e-running e2e-rest plain-programs plain-rest \
 	engines-contract engines-guide engines-training engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
@@ -133,14 +134,11 @@ nightly-firefox: $(VENV)/installed-dev
 	@$(PIP) install -qq selenium
 	$(PYTEST) -n 0 --stage nightly $(FIREFOX)
 
-# C++ with the default flags takes most of this file's time. A test's id ends with the number of its first source, and
-# about half of those numbers begin with 1.
-nightly-precompiled-cpp-1: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k cpp-None-2000-1
-nightly-precompiled-cpp-2: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k "cpp-None and not cpp-None-2000-1"
+# C++ with the default flags takes most of this file's time.
+$(PRECOMPILED_CPP:%=nightly-%): nightly-precompiled-cpp-%: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k cpp-default-group$*
 nightly-precompiled-rest: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k "not cpp-None"
+	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k "not cpp-default"
 
 # The hostile programs run alone. They check that the machine has lost no memory, and from inside a container the memory
 # of other tests looks lost.

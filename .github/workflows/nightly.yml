@@ -23,6 +23,7 @@ jobs:
           - properties
           - precompiled-cpp-1
           - precompiled-cpp-2
+          - precompiled-cpp-3
           - precompiled-rest
           - contract
           - disturbed

@@ -20,6 +20,7 @@ pytestmark = pytest.mark.nightly
 
 WARNINGS = ("-Wall", "-Wextra", "-O1")
 SHARE = 125  # sources in one nightly test, so that all CPUs can work on them
+GROUPS = 3  # the Makefile runs the groups of C++ with the default flags as separate nightly parts
 
 
 @pytest.mark.parametrize(
@@ -34,10 +35,10 @@ def test_nothing_changes(language: Language, flags: tuple[str, ...] | None, coun
 @pytest.mark.parametrize(
     ("language", "flags", "count", "start"),
     [
-        (language, flags, count, start)
+        pytest.param(language, flags, count, start, id=f"{language}-{name}-group{number % GROUPS + 1}-from{start}")
         for language in (Language.CPP, Language.C)
-        for flags, count in ((None, 2000), (WARNINGS, 500))
-        for start in range(0, count, SHARE)
+        for name, flags, count in (("default", None, 2000), ("warnings", WARNINGS, 500))
+        for number, start in enumerate(range(0, count, SHARE))
     ],
 )
 def test_thousands_of_sources_change_nothing(
