@@ -96,8 +96,8 @@ mutants: $(VENV)/installed-dev
 
 # What is too slow for CI, in parts of at most 45 minutes. `make nightly-PART` runs one, and `make -k nightly` all.
 # .github/workflows/nightly.yml has the same list.
-PRECOMPILED_CPP := precompiled-cpp-1 precompiled-cpp-2 precompiled-cpp-3
-NIGHTLY := limits unit verdicts debian firefox properties $(PRECOMPILED_CPP) precompiled-rest \
+NIGHTLY := limits unit verdicts debian firefox properties \
+	precompiled-cpp-1 precompiled-cpp-2 precompiled-cpp-3 precompiled-rest \
 	contract disturbed e2e-agents e2e-running e2e-rest plain-programs plain-rest \
 	engines-contract engines-guide engines-training engines-rest installs extras servers
 nightly: $(NIGHTLY:%=nightly-%)
@@ -135,8 +135,8 @@ nightly-firefox: $(VENV)/installed-dev
 	$(PYTEST) -n 0 --stage nightly $(FIREFOX)
 
 # C++ with the default flags takes most of this file's time.
-$(PRECOMPILED_CPP:%=nightly-%): nightly-precompiled-cpp-%: $(VENV)/installed-dev
-	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k cpp-default-group$*
+nightly-precompiled-cpp-1 nightly-precompiled-cpp-2 nightly-precompiled-cpp-3: $(VENV)/installed-dev
+	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k cpp-default-group$(@:nightly-precompiled-cpp-%=%)
 nightly-precompiled-rest: $(VENV)/installed-dev
 	$(ONLY_NIGHTLY) --dist load $(PRECOMPILED) -k "not cpp-default"
 
