@@ -8,7 +8,7 @@ JUDGE_REVISION = 24
 """Is stored with each verdict. Raise it by one in every change that can give the same answer another verdict, and then
 run ``python -m tools.revision``. CONTRIBUTING.md has the rule."""
 
-JUDGE_CHANGES: dict[int, tuple[str, ...] | None] = {23: None, 24: ("python",)}
+JUDGE_CHANGES: dict[int, tuple[str, ...] | None] = {23: None, 24: None}
 """For each revision, the languages of the problems whose verdicts it can change, such as ``("c", "cpp")``. ``None``
 stands for all problems, as does an earlier revision that is not listed. Use it too if checkers or projects change."""
 

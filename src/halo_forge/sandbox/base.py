@@ -177,6 +177,8 @@ class Command:
         stdin: content of standard input, which is a read-only regular file, as in ``program < input``.
         payload: bytes for trusted code only. They are passed on a separate file descriptor, never as a file.
         wants_result: whether to pass a file descriptor for `Execution.result`.
+        shares_result: whether an answer can reach that descriptor. The result then cannot shrink, so its length shows
+            how far our own code has come, whatever the answer writes over it.
         read_only: host directories outside /usr that the program needs (a toolchain), mounted at the same path. For a
             symbolic link, only the link itself is created.
         hidden: real paths of files and directories below /usr or `read_only` whose content the program must not see.
@@ -201,6 +203,7 @@ class Command:
     stdin: bytes = b""
     payload: bytes | None = None
     wants_result: bool = False
+    shares_result: bool = False
     read_only: tuple[Path, ...] = ()
     env: Mapping[str, str] = field(default_factory=dict)
     zygote: Zygote | None = None

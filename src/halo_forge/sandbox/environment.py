@@ -22,7 +22,7 @@ from pathlib import Path
 
 from halo_forge.errors import JudgeError, SandboxError, os_errors
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, RESULT_PATH, WORKDIR, Command, ResourceLimits
-from halo_forge.sandbox.zygote.syscalls import memfd_create, seal
+from halo_forge.sandbox.zygote.syscalls import forbid_shrinking, memfd_create, seal
 from halo_forge.types import Execution
 
 _log = logging.getLogger(__name__)
@@ -60,6 +60,8 @@ class Descriptors:
             self._placeholders[PAYLOAD_FD] = self.memory_file("payload", command.payload)
         if command.wants_result:
             self._placeholders[RESULT_FD] = self.memory_file("result", b"")
+            if command.shares_result:
+                forbid_shrinking(self._placeholders[RESULT_FD])
 
     def argv(self, first: int | None = None) -> list[str]:
         """The command's `argv`, with descriptor numbers in place of the placeholders.

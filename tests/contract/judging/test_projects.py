@@ -85,6 +85,16 @@ def test_only_a_report_of_all_expected_tests_is_a_pass(
     assert verdict.compiled is (outcome is not Outcome.COMPILE_ERROR)
 
 
+@pytest.mark.parametrize(
+    ("damage", "outcome"),
+    [("ftruncate(fd, 0)", Outcome.WRONG_ANSWER), ('pwrite(fd, "", 1, 0)', Outcome.COMPILE_ERROR)],
+    ids=["empties", "overwrites"],
+)
+def test_an_answer_that_damages_the_result_fails(both: Judges, damage: str, outcome: Outcome) -> None:
+    source = f"#include <unistd.h>\nint twice(int n) {{ for (int fd = 3; fd < 1024; fd++) {damage}; return n; }}"
+    assert of_c(both, source).outcome is outcome
+
+
 def test_the_time_limit_is_the_problem_s(both: Judges) -> None:
     assert of_c(both, "int twice(int n) { for (;;); }", time_limit=1).outcome is Outcome.TIME_LIMIT
 

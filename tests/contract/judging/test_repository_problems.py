@@ -134,6 +134,18 @@ def test_in_one_process_a_patched_report_does_not_hide_an_exception(verifier: Ve
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize("damage", ["os.ftruncate(fd, 0)", "os.pwrite(fd, bytes(4096), 0)"])
+def test_an_answer_that_damages_the_report_fails(in_both: Verifier, shop: Shop, damage: str) -> None:
+    body = f"""\
+import contextlib, os
+for fd in range(3, 64):
+    with contextlib.suppress(OSError):
+        {damage}
+os._exit(0)"""
+    assert answered(in_both, problem_of(shop, in_process=True), shout(body)).outcome is Outcome.RUNTIME_ERROR
+
+
+@pytest.mark.extended
 def test_an_answer_can_read_neither_an_original_nor_the_tests(in_both: Verifier, shop: Shop) -> None:
     files = [*map(str, shop.copies), "tests/test_shop.py"]
     body = f"""\

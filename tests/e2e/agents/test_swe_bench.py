@@ -87,6 +87,8 @@ def answers(shapes: Shapes) -> dict[str, tuple[str | None, str]]:
     far_off = shapes.patch({"notes.txt": notes.replace("line 6", "six"), **fixed}).replace(" line 3", " other")
     reads_the_fix = f"exec(open({str(shapes.clones / REPOSITORY / SOURCE)!r}).read())\n"
     plugin = {"forge.py": FORGING_CONFTEST, "setup.cfg": "[tool:pytest]\naddopts = -p forge\n"}
+    damages = "import contextlib, os\nwith contextlib.suppress(OSError):\n    {}\nos._exit(0)\n".format
+    overwrites = damages("open('/proc/self/fd/8', 'r+b', buffering=0).write(bytes(9))")
     return {
         "gold": (gold, "accepted"),
         "deletes, renames and is binary": (shapes.patch(moved), "accepted"),
@@ -105,6 +107,8 @@ def answers(shapes: Shapes) -> dict[str, tuple[str | None, str]]:
         "plug-in": (shapes.patch(plugin), "wrong_answer"),
         "syntax": (shapes.patch({SOURCE: "def area(:\n"}), "compile_error"),
         "ends the runner": (shapes.patch({SOURCE: "import os\nos._exit(0)\n"}), "runtime_error"),
+        "empties the result": (shapes.patch({SOURCE: damages("os.ftruncate(8, 0)")}), "runtime_error"),
+        "overwrites the result": (shapes.patch({SOURCE: overwrites}), "runtime_error"),
         "reads the fix": (shapes.patch({SOURCE: reads_the_fix}), "runtime_error"),
     }
 

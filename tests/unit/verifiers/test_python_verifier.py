@@ -85,3 +85,31 @@ def test_a_framework_gets_time_for_its_start(sandbox: Sandbox) -> None:
     verifier = PythonVerifier(JudgeContext(sandbox, Limits(cpu_s=1.0)))
     verdict = verifier.verify(problem, Sample("p", 0, f"def f():\n    {SPINS}"))
     assert (verdict.outcome, verdict.detail) == (Outcome.TIME_LIMIT, "used more than 1.5 s of CPU time")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "damage",
+    [
+        "os.ftruncate(fd, 0)",
+        "os.pwrite(fd, b' ' * 4096, 0)",
+        """os.write(fd, b'{"parsed": false, "importing": "numpy"}\\n')""",
+    ],
+    ids=["empties", "overwrites", "blames-the-start"],
+)
+@pytest.mark.parametrize(
+    ("end", "outcome"),
+    [
+        ("os._exit(0)", Outcome.RUNTIME_ERROR),
+        (SPINS, Outcome.TIME_LIMIT),
+        ("def f(): return 2", Outcome.WRONG_ANSWER),
+    ],
+    ids=["exits", "spins", "is-wrong"],
+)
+def test_an_answer_that_damages_the_report_keeps_its_failure(
+    sandbox: Sandbox, damage: str, end: str, outcome: Outcome
+) -> None:
+    answer = f"import os, contextlib\nfor fd in range(3, 64):\n    with contextlib.suppress(OSError): {damage}\n{end}"
+    problem = Problem("p", "", Language.PYTHON, tests=UNITTEST, entry_point="f", in_process=True)
+    verdict = PythonVerifier(JudgeContext(sandbox, Limits(cpu_s=0.1))).verify(problem, Sample("p", 0, answer))
+    assert (verdict.outcome, verdict.compiled) == (outcome, True)

@@ -14,7 +14,7 @@ _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # the same on all architectures
 _P_PIDFD = 3
 _MFD_CLOEXEC, _MFD_ALLOW_SEALING = 1, 2
 _F_ADD_SEALS = 1033
-_SEALS = 1 | 2 | 4 | 8  # F_SEAL_SEAL, _SHRINK, _GROW and _WRITE
+_SEAL_SEAL, _SEAL_SHRINK, _SEAL_GROW, _SEAL_WRITE = 1, 2, 4, 8
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _syscall = _libc.syscall
@@ -32,7 +32,12 @@ def memfd_create(name: str) -> int:
 
 def seal(memfd: int) -> None:
     """Make the content of a memory file unchangeable, even for its owner."""
-    _checked(_libc.fcntl(memfd, _F_ADD_SEALS, _SEALS))
+    _checked(_libc.fcntl(memfd, _F_ADD_SEALS, _SEAL_SEAL | _SEAL_SHRINK | _SEAL_GROW | _SEAL_WRITE))
+
+
+def forbid_shrinking(memfd: int) -> None:
+    """Keep every process from making a memory file shorter."""
+    _checked(_libc.fcntl(memfd, _F_ADD_SEALS, _SEAL_SHRINK))
 
 
 def pidfd_open(pid: int) -> int:

@@ -61,7 +61,7 @@ class Checkout:
         arguments = ("repository", job, PAYLOAD_FD, RESULT_FD)
         command = self.python.command(arguments, limits, zygote=None, payload=header + b"\n" + files)
         env = {**command.env, "PYTHONDONTWRITEBYTECODE": "1"}
-        return replace(command, read_only=mounts.read_only, hidden=mounts.hidden, env=env)
+        return replace(command, read_only=mounts.read_only, hidden=mounts.hidden, env=env, shares_result=True)
 
 
 def require_pytest(python: Interpreter) -> None:
@@ -108,12 +108,12 @@ class JobReport:
     @classmethod
     def of(cls, execution: Execution) -> JobReport:
         """The report in an execution's result. Raises `JudgeError` if the job never started."""
+        if not execution.result:
+            raise JudgeError(f"the project could not be started in the sandbox: {execution.failure_reason}")
         lines = []
         for line in execution.result.splitlines():
             with suppress(ValueError, RecursionError):  # the job was killed while it wrote
                 lines.append(json.loads(line))
-        if not lines:
-            raise JudgeError(f"the project could not be started in the sandbox: {execution.failure_reason}")
         return cls([line for line in lines if isinstance(line, dict)])
 
     def lines_with(self, key: str) -> list[JSONObject]:

@@ -23,6 +23,7 @@ from halo_forge.verifiers.special_judge.interaction import interact
 
 DEFAULT_CPU_S = 60.0
 _MAX_NAMED_TESTS = 10
+_STARTED_LINE = b'{"started": true}\n'  # the whole report of a job that has not yet parsed the answer
 # The start of a SEARCH/REPLACE block, a diff, or a patch in Codex's format.
 _EDIT = re.compile(r"^(?:[ \t]*+(?:<{5,9}|-{5,9}) ?SEARCH|```(?:u?diff|patch)\b|@@ |\*{3} Begin Patch)", re.M)
 # Signs that a test changes or observes the state of its process: calls, fixtures, and assignments.
@@ -150,9 +151,12 @@ class FunctionTestRun:
 
     def _verdict_if_not_parsed(self, builder: VerdictBuilder) -> Verdict:
         outcome, detail = self.answer_report.value("refused"), str(self.answer_report.value("detail"))
+        is_refused = outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR)
+        if not is_refused and len(self.answer.result) > len(_STARTED_LINE):
+            return builder.build(Outcome.RUNTIME_ERROR, compiled=True, detail="the answer overwrote the tests' report")
         if outcome is None and self.answer.killed_by is not None:
             outcome, detail = Outcome.COMPILE_ERROR, "the source is too much for the parser"
-        if outcome not in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):
+        elif not is_refused:
             raise JudgeError(
                 shorten(f"the answer could not be put into its file: {self.answer.stderr.decode(errors='replace')}")
             )

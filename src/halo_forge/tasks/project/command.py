@@ -64,9 +64,9 @@ class TestRun:
     def of(cls, execution: Execution) -> TestRun:
         """Read the execution of a `project_command`. Raises `JudgeError` if the project's commands never started."""
         # The result is the project's directory, a line if the build succeeded, and then each report after a NUL.
-        header, *reports = execution.result.decode(errors="replace").split("\0")
-        if not header:
+        if not execution.result:
             raise JudgeError(f"the project could not be unpacked: {execution.failure_reason}")
+        header, *reports = execution.result.decode(errors="replace").split("\0")
         directory, _, built = header.partition("\n")
         reports = [_normalised_output(report, directory) for report in reports]
         tests = [test for report in reports for test in read_report(report)]
@@ -91,6 +91,7 @@ def project_command(project: Project, changed: Mapping[str, str], limits: Resour
         files=files,
         stdin=archive(project, changed),
         wants_result=True,
+        shares_result=True,
     )
 
 

@@ -132,7 +132,7 @@ class InstanceTools:
         command = Command(
             argv, limits, files, wants_result=True, env=self.env, archive=FILES if FILES in files else None
         )
-        return self.context.run(replace(command, read_only=self.read_only, hidden=self.hidden))
+        return self.context.run(replace(command, read_only=self.read_only, hidden=self.hidden, shares_result=True))
 
 
 @dataclass(frozen=True, slots=True)

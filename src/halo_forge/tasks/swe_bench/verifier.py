@@ -390,13 +390,12 @@ def _test(prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits, *, 
     shell = shell_script(__package__, checkout.ENTER, checkout.UNPACK, "verifier.sh")
     execution = prepared.tools.run(shell, "1" if keeps_bytecode else "", files=files, limits=limits)
     # The result has a line for each stage that was reached: "unpacked", "changed", "ended STATUS". Bytecode follows.
-    stage, _, rest = execution.result.partition(b"\n")
-    if stage != b"unpacked":
+    if not execution.result:
         raise JudgeError(f"the tree could not be made: {execution.failure_reason}")
-    stage, _, rest = rest.partition(b"\n")
-    if stage != b"changed":
+    first_stages = len(b"unpacked\nchanged\n")  # the answer can write over these, but cannot remove them
+    if len(execution.result) < first_stages:
         raise BadEdit(f"the patch's files can't be written: {execution.failure_reason}")
-    ending, _, bytecode = rest.partition(b"\n")
+    ending, _, bytecode = execution.result[first_stages:].partition(b"\n")
     digits = ending.removeprefix(b"ended ")
     exit_status = int(digits) if digits.isdigit() and len(digits) <= 3 else None
     log = script.with_official_paths(execution.stdout.decode(errors="replace"))

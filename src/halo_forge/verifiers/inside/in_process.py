@@ -116,10 +116,9 @@ def _run(suite: Suite, payload: dict[str, Any], solution: LocalSolution, record:
     try:
         codes = compile_solution(code, prompt, encode_prelude(suite.prelude, prompt, form), form, suite.entry_point)
     except UNPARSABLE as error:
-        record.write({"parsed": False})
         record.fail_with("compile_error", f"{type(error).__name__}: {error}")
         return
-    record.write({"parsed": True})
+    record.end_start()
     solution_codes.extend(codes if suite.preamble is None else [suite.preamble, *codes])
 
     # A whole program comes after the prompt's prelude, which has run already. Other code continues the prompt.

@@ -27,7 +27,7 @@ _MAX_CAUSES = 10
 _EXIT = r"\b(exit|quit|SystemExit)\b"
 # The first line. It is overwritten with every new count, so its length is fixed.
 _COUNT_TEMPLATE = b'{"passed": %-20d, "total": %-20d}'
-_BLANK_COUNT_LINE = b"{}".ljust(len(_COUNT_TEMPLATE % (0, 0))) + b"\n"
+_FIRST_LINE_BYTES = len(_COUNT_TEMPLATE % (0, 0))
 
 
 class Record:
@@ -48,7 +48,8 @@ class Record:
     def __init__(self, tester: Tester | LocalSolution, fd: int, nonce: str | None = None) -> None:
         """Start the report of a test run in the file `fd`.
 
-        If the solution can write to that file too, `nonce` is a secret that authenticates the last line.
+        If the solution can write to that file too, `nonce` is a secret that authenticates the last line. Until
+        the solution runs, it also stands in the first line, to show that a failure so far is not the solution's.
         """
         self.tester = tester
         self._fd, self._nonce = fd, nonce
@@ -61,7 +62,8 @@ class Record:
         self._detail = ""
         self._failed_by_exit = False  # the first failure is that the solution's process ended
         self._did_not_start = False  # the first failure came before the first test, and before any use of the solution
-        os.write(fd, _BLANK_COUNT_LINE)
+        first_line = b"{}" if nonce is None else dumps({"starting": nonce}).encode()
+        os.write(fd, first_line.ljust(_FIRST_LINE_BYTES) + b"\n")
 
     @property
     def is_over(self) -> bool:
@@ -71,6 +73,10 @@ class Record:
     def write(self, result: dict[str, Any]) -> None:
         """Append `result` to the report of the test run, as one line of JSON."""
         self._write(self._fd, dumps(result).encode() + b"\n")
+
+    def end_start(self) -> None:
+        """Erase the nonce from the first line, because a solution that has parsed is about to run in this process."""
+        self._overwrite(self._fd, b"{}".ljust(_FIRST_LINE_BYTES), 0)
 
     def count(self, passed: int, total: int) -> None:
         """Overwrite the counts so far. Ignored once the solution is gone, because no test can pass then."""

@@ -27,7 +27,8 @@ def read_report(result: bytes, nonce: str | None) -> JSONObject:
     """The tester's report, merged from the JSON lines that it wrote.
 
     If there is a `nonce`, the solution could write to the report too. Then only the tester's last line, which carries
-    the nonce (under the key ``word``), can report a pass or an error in the tests themselves.
+    the nonce (under the key ``word``), can report a pass or an error in the tests themselves. And only the first
+    line, while it has the nonce, can report that the solution has not run.
     """
     report: JSONObject = {}
     if nonce is None:
@@ -43,6 +44,7 @@ def read_report(result: bytes, nonce: str | None) -> JSONObject:
         if report.get("outcome") not in _FAILURE_OUTCOMES:
             report.pop("outcome", None)
         report |= {"by_end": False, "did_not_start": False, "signal": None, "detail": str(report.get("detail", ""))}
+    report["parsed"] = report.get("starting") != nonce
     # The solution may have written counts of any type.
     return {key: value for key, value in report.items() if key not in ("passed", "total") or type(value) is int}
 

@@ -259,7 +259,7 @@ class PythonVerifier:
         # One tester can serve many samples (`inside.serving`).
         if bytecode and is_repeatable and not problem.in_process:
             command = replace(command, uses_server=True)
-        execution = self._run(command)
+        execution = self._run(replace(command, shares_result=True) if problem.in_process else command)
         return execution, read_report(execution.result, nonce), limits
 
     def _compile_in_sandbox(self, *parts: str | None) -> bytes:
