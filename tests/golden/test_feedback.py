@@ -101,16 +101,18 @@ def test_a_failing_test_is_named_without_its_parameters(judges: Judges, style: s
     assert f"The test {name} fails." in errors
 
 
-def test_an_answer_in_the_process_of_its_tests_cannot_forge_its_feedback(judges: Judges) -> None:
-    forged = "json.dumps({'parsed': PARSED, 'detail': x, 'test': x, 'line': x, 'exception': x})"
-    body = (
-        f"for fd in range(3, 30):\n        try: os.write(fd, {forged}.encode() + b'\\n')\n        except OSError: pass"
-    )
-    for parsed in ("True", "False"):
-        answer = f"import json, os\ndef f(x):\n    {body.replace('PARSED', parsed)}\n    os._exit(0)"
-        errors, full = told(judges, python(STYLES["in_process"]), answer)
-        assert_hidden(errors)
-    assert "zebra" in full
+@pytest.mark.parametrize("claim", ["'outcome': 'wrong_answer'", "'starting': nonce"], ids=["failure", "syntax-error"])
+def test_an_answer_in_the_process_of_its_tests_cannot_forge_its_feedback(judges: Judges, claim: str) -> None:
+    answer = f"""\
+import gc, json, os
+def f(x):
+    fd, nonce = next((one._fd, one._nonce) for one in gc.get_objects() if type(one).__name__ == 'Record')
+    os.write(fd, json.dumps({{{claim}, 'detail': x, 'test': x, 'line': x, 'exception': x}}).encode() + b'\\n')
+    os._exit(0)
+"""
+    errors, full = told(judges, python(STYLES["in_process"]), answer)
+    assert_hidden(errors)
+    assert "zebra" in full  # so the forged line was believed
 
 
 # The tests, and a function with a place for its body: one that is wrong, and one that crashes with the input.
