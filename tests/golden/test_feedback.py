@@ -101,8 +101,19 @@ def test_a_failing_test_is_named_without_its_parameters(judges: Judges, style: s
     assert f"The test {name} fails." in errors
 
 
-@pytest.mark.parametrize("claim", ["'outcome': 'wrong_answer'", "'starting': nonce"], ids=["failure", "syntax-error"])
-def test_an_answer_in_the_process_of_its_tests_cannot_forge_its_feedback(judges: Judges, claim: str) -> None:
+@pytest.mark.parametrize(
+    ("claim", "is_believed"),
+    [
+        ("'parsed': True", False),
+        ("'parsed': False", False),
+        ("'outcome': 'wrong_answer'", True),
+        ("'starting': nonce", True),
+    ],
+    ids=["parsed", "not-parsed", "failure", "not-started"],
+)
+def test_an_answer_in_the_process_of_its_tests_cannot_forge_its_feedback(
+    judges: Judges, claim: str, is_believed: bool
+) -> None:
     answer = f"""\
 import gc, json, os
 def f(x):
@@ -112,7 +123,7 @@ def f(x):
 """
     errors, full = told(judges, python(STYLES["in_process"]), answer)
     assert_hidden(errors)
-    assert "zebra" in full  # so the forged line was believed
+    assert ("zebra" in full) is is_believed
 
 
 # The tests, and a function with a place for its body: one that is wrong, and one that crashes with the input.
