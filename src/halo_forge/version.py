@@ -4,11 +4,11 @@ from collections.abc import Collection
 
 __version__ = "2.0.0"
 
-JUDGE_REVISION = 24
+JUDGE_REVISION = 25
 """Is stored with each verdict. Raise it by one in every change that can give the same answer another verdict, and then
 run ``python -m tools.revision``. CONTRIBUTING.md has the rule."""
 
-JUDGE_CHANGES: dict[int, tuple[str, ...] | None] = {23: None, 24: None}
+JUDGE_CHANGES: dict[int, tuple[str, ...] | None] = {23: None, 24: None, 25: None}
 """For each revision, the languages of the problems whose verdicts it can change, such as ``("c", "cpp")``. ``None``
 stands for all problems, as does an earlier revision that is not listed. Use it too if checkers or projects change."""
 

@@ -13,7 +13,8 @@ example in /proc/sys.
 
 Limits: programs share the machine's kernel, page cache and CPUs, so a kernel bug can allow an escape. An exit status of
 129 to 192 can't be distinguished from termination by a signal. Before Linux 5.14 the process limit of an ordinary user
-also counts that user's other processes.
+also counts that user's other processes. In a fresh bubblewrap, process 1 makes the mounts, and that counts as CPU time
+of the command, about 0.01 s.
 """
 
 from __future__ import annotations

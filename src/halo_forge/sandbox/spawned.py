@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import fcntl
-import functools
 import json
 import os
 import re
@@ -84,6 +83,11 @@ class SpawnedProcess:
         self.fd = self._pidfd(self._process.pid)
 
     @property
+    def is_starting(self) -> bool:
+        """Whether bwrap has yet to name its child. Nothing of the command runs before that."""
+        return self.status_output is not None and self.root is None and not self.root_reaped
+
+    @property
     def measured_pids(self) -> Sequence[int]:
         """The processes to measure, with their descendants. Those that have ended are left out."""
         return (self._process.pid if self.root is None else self.root,)
@@ -119,7 +123,7 @@ class SpawnedProcess:
         """Kill and reap the rest of the tree, after `kill`.
 
         Returns:
-            CPU seconds and peak memory in MiB of the process and the children that it waited for, as far as known.
+            CPU seconds and peak memory in MiB of the root and the children that it waited for, as far as known.
         """
         root_usage = None
         if self.root is not None and self._root_fd is not None:
@@ -129,9 +133,10 @@ class SpawnedProcess:
             self.root_reaped = root_usage is None
         _end_orphans(self._process.pid, self.root)
         self.status, spawned_usage = _reap(self._process.pid)
-        # Neither usage includes processes that were killed with their namespace, hence the maximum. The peak memory of
-        # the spawned process is not used, because it includes the memory of this process at the time of the fork.
-        cpu_s = max(rusage.ru_utime + rusage.ru_stime if rusage else 0.0 for rusage in (root_usage, spawned_usage))
+        # The spawned process has also spent time on starting the sandbox, so it only stands in for a missing root. Its
+        # peak memory is never used, because it includes the memory of this process at the time of the fork.
+        usage = root_usage or spawned_usage
+        cpu_s = 0.0 if usage is None else usage.ru_utime + usage.ru_stime
         return cpu_s, None if root_usage is None else root_usage.ru_maxrss / 1024
 
 
@@ -341,12 +346,6 @@ def reset_command() -> tuple[str, ...]:
     """The command prefix that restores default signal handling and personality; empty if they are the defaults."""
     with open("/proc/thread-self/status") as file:  # each thread has its own blocked signals
         signal_masks = {name: int(signals, 16) for name, signals in _SIGNAL_MASK_LINE.findall(file.read())}
-    if signal_masks["Blk"] or signal_masks["Ign"] & ~_IGNORED_BY_PYTHON or _has_personality():
+    if signal_masks["Blk"] or signal_masks["Ign"] & ~_IGNORED_BY_PYTHON or reset.has_personality():
         return sys.executable, "-I", "-S", reset.__file__
     return ()
-
-
-@functools.cache
-def _has_personality() -> bool:
-    personality = proc.read_file("/proc/self/personality") or b"0"  # if unknown, it is almost certainly the default
-    return int(personality, 16) != 0

@@ -258,6 +258,8 @@ class _Supervisor:
 
     def _usage(self) -> proc.TreeUsage:
         measured_pids = self.process.measured_pids
+        if self.process.is_starting:  # the sandbox's start may wait for a CPU, but what it uses is not the program's
+            return proc.TreeUsage(pids=tuple(measured_pids))
         return self.meter.measure(measured_pids, self.process.shared) if measured_pids else proc.TreeUsage()
 
     def _tree_mb(self, usage: proc.TreeUsage) -> float:
@@ -287,7 +289,7 @@ class _Supervisor:
         cpu_s, peak_rss_mb = self.process.reap()
         self._read_rest()  # includes what the tree wrote while it was being killed
         self.wall_s = time.monotonic() - self.started - self.clock.suspended_s
-        self.cpu_s = max(self.cpu_s, measured_cpu_s, cpu_s)
+        self.cpu_s = max(self.cpu_s, measured_cpu_s, cpu_s)  # `reap` misses what was killed with its namespace
         if peak_rss_mb is not None:
             self.peak_rss_mb = max(peak_rss_mb, self.peak_rss_mb or 0.0)
         if self.killed_by is None and (self.stdout.truncated or self.stderr.truncated):

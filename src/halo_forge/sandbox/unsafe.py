@@ -5,7 +5,8 @@ processes are killed at the end, but it can read, write and send whatever the us
 
 Limits: the resource usage of a process is not counted after it has detached itself from its parent. For root, the
 number of processes is not limited. A process that left its session and cleared its environment outlives the job and
-halo-forge. If halo-forge itself is killed, the job's directory is not removed.
+halo-forge. If halo-forge itself is killed, the job's directory is not removed. If signals have to be reset
+(`halo_forge.sandbox.reset`), that start of Python counts as CPU time of the program, about 0.02 s.
 """
 
 from __future__ import annotations

@@ -56,6 +56,7 @@ class ForkedProcess:
 
     name = "a fork of the zygote"
     status_output = None
+    is_starting = False
 
     def __init__(self, zygote: RunningZygote, command: Command, kind: Zygote, fds: Descriptors) -> None:
         self.fd = zygote.control.fileno()

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from halo_forge.errors import JudgeError
-from halo_forge.sandbox.base import Command
-from halo_forge.sandbox.bubblewrap import BubblewrapSandbox
+from halo_forge.sandbox.base import Command, Tier
+from halo_forge.sandbox.bubblewrap import BubblewrapSandbox, find_bwrap
 from support.judge.sandboxes import (
     LIMITS,
     Box,
@@ -20,6 +22,7 @@ from support.judge.sandboxes import (
     shared,
     strict,
 )
+from support.system.machine import require_sandbox
 
 __all__ = ["other_processes", "shared", "strict"]  # fixtures
 
@@ -38,6 +41,26 @@ def test_a_broken_bwrap_is_a_judge_error(tmp_path: Path, strict: Box, monkeypatc
             broken.run(Command(argv=("/bin/true",), limits=LIMITS))
         broken.close()
     assert len(os.listdir("/proc/self/fd")) <= len(before)
+
+
+@pytest.mark.parametrize("script", ["true", "sleep 0.2"], ids=["ends-at-once", "is-measured"])
+def test_the_start_of_bwrap_is_not_counted_as_the_time_of_the_program(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, script: str
+) -> None:
+    """Under nohup, for example, Python runs first in the process of bwrap. Here it uses more than the limit."""
+    require_sandbox(Tier.STRICT)
+    slow_bwrap = tmp_path / "bwrap"
+    slow_bwrap.write_text(
+        f"#!{sys.executable}\n"
+        "import os, sys, time\n"
+        "while time.process_time() < 0.5: pass\n"
+        f"os.execv({str(find_bwrap())!r}, sys.argv)\n"
+    )
+    slow_bwrap.chmod(0o755)
+    monkeypatch.setenv("HALO_FORGE_BWRAP", str(slow_bwrap))
+    with contextlib.closing(BubblewrapSandbox()) as sandbox:
+        execution = sandbox.run(Command(argv=("/bin/sh", "-c", script), limits=replace(LIMITS, cpu_s=0.4)))
+    assert (execution.killed_by, execution.exit_code) == (None, 0)
 
 
 def test_read_only_directory_that_is_not_there_is_a_judge_error(strict: Box) -> None:
